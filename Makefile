@@ -47,7 +47,7 @@ e2e: ## Run all scenarios on a real cluster of three nodes, made for it on this 
 	@eng/e2e.sh
 
 bench: build ## Measure our stack beside QEMU's, qemu-nbd and nbdkit; writes artifacts/bench (BENCH='--full')
-	@tests/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
+	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
 
 crds: build ## Write crds/ from the classes (a test fails where they differ)
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd >crds/colo.dev_replicatedvolumes.yaml
@@ -58,23 +58,23 @@ format: ## Bring the code into the shape that .editorconfig asks for
 
 fuzz: build ## Throw hostile bytes at the NBD and qcow2 parsers (FUZZ_SECONDS=60)
 	@mkdir -p artifacts/fuzz
-	@tests/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
+	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
 simulate: build ## Break everything in a simulated world, from seeds; a failing seed is printed and made small (SEEDS=1000)
-	@tests/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
+	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
 
 chaos: build ## Kill, freeze and cut off real agents, operator, API server, disks; every write is checked (root; ROUNDS=n SEED=s)
-	@tests/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 
 scale: build ## 2,000 volumes on 200 simulated nodes against a real API server and operator; a node dies (SCALE='--volumes 200')
-	@tests/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)
+	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)
 
 powercut: build ## Cut the power of two recorded agents at every flush and POINTS times besides, recover, compare
-	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net10.0/Colo.PowerCut.Tests -noColor -noLogo \
+	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net10.0/Colo.PowerCut.Tests -noColor -noLogo \
 		-showLiveOutput -class '*PowerCutTests'
 
 manifests: ## Write what is derived: the chart's copy of the CRD, config/ from the chart
 	@eng/manifests.sh
 
 clean: ## Remove what was built
-	@rm -rf artifacts src/*/bin src/*/obj tests/*/bin tests/*/obj
+	@rm -rf artifacts src/*/bin src/*/obj tests/*/*/bin tests/*/*/obj

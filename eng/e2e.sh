@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the scenarios of tests/Colo.Cluster (`make e2e`) on a real cluster of three nodes that it makes on this machine: images from
+# Runs the scenarios of tests/cluster/Colo.Cluster (`make e2e`) on a real cluster of three nodes that it makes on this machine: images from
 # the Dockerfile, the chart installed by Helm. Afterwards all of it is removed. Needs root. The last line of output is the sum:
 # "N passed, N failed".
 #
@@ -22,7 +22,7 @@ results=$PWD/artifacts/e2e
 readonly namespace=colo-system release=colo-operator
 # All repeats together: four of the longest scenarios.
 readonly repeat_seconds=300
-readonly program=tests/Colo.Cluster/bin/$configuration/net10.0/Colo.Cluster network=/run/netns/${COLO_CLUSTER:-colo-e2e}-cp
+readonly program=tests/cluster/Colo.Cluster/bin/$configuration/net10.0/Colo.Cluster network=/run/netns/${COLO_CLUSTER:-colo-e2e}-cp
 export COLO_RESULTS=$results COLO_STATE=${COLO_STATE:-$results/cluster} COLO_PROGRAMS
 
 publish() {
@@ -34,7 +34,7 @@ publish() {
     dotnet publish "$project" -c "$configuration" -p:RunAnalyzers=false -p:DebugType=none -o "artifacts/publish/$role" \
       -v quiet -nologo -clp:NoSummary >"$results/publish-$role.log" 2>&1 || { cat "$results/publish-$role.log" >&2; exit 1; }
   done
-  dotnet build tests/Colo.Cluster -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 ||
+  dotnet build tests/cluster/Colo.Cluster -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 ||
     { cat "$results/build.log" >&2; exit 1; }
   echo "published in $((SECONDS - start)) s"
 }

@@ -26,9 +26,9 @@ select_projects() {
     return
   fi
   local slow="Colo.Cli.Tests Colo.Agent.Tests Colo.EndToEnd.Tests Colo.Conformance.Tests" name
-  for name in $slow; do [[ -d tests/$name ]] && echo "$name"; done
-  for name in tests/*.Tests; do
-    name=${name#tests/}
+  for name in $slow; do echo "$name"; done
+  for name in tests/*/*.Tests; do
+    name=${name##*/}
     [[ " $slow " == *" $name "* ]] || echo "$name"
   done
 }
@@ -38,7 +38,7 @@ summary_of() {
   tr -d '\000-\037' <"$results/$1.json" 2>/dev/null | jq -r '.results.summary | "\(.passed) \(.failed) \(.skipped)"' 2>/dev/null
 }
 
-executable_of() { echo "tests/$1/bin/$configuration/net10.0/$1"; }
+executable_of() { echo tests/*/"$1/bin/$configuration/net10.0/$1"; }
 
 # Runs one project for at most LIMIT seconds. Its summary goes into $name.sum as "passed failed skipped seconds note"; the note says why the
 # project as a whole has failed.

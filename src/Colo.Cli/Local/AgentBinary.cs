@@ -30,7 +30,7 @@ public static class AgentBinary
     private static string? FromBuildOutput()
     {
         string own = Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory);
-        if (own.Split(Path.DirectorySeparatorChar) is not [.. var repository, "src" or "tests", _, "bin", var configuration, var framework])
+        if (own.Split(Path.DirectorySeparatorChar) is not [.. var repository, "src", _, "bin", var configuration, var framework])
         {
             return null;
         }

@@ -1,0 +1,336 @@
+# promtool test rules: each alert once where it must fire, once where it must not. promql_expr_test, since alert_rule_test would repeat
+# every runbook; ALERTS is what Prometheus itself writes.
+rule_files:
+  - ../../../../charts/colo-operator/files/rules/colo-alerts.yaml
+evaluation_interval: 30s
+tests:
+  - name: ColoVolumeNotProtected fires where the secondary is lost
+    interval: 30s
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x40'
+      - series: 'colo_volume_connected{namespace="vms",volume="db",node="a"}'
+        values: '1x5 0x35'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="a"}'
+        values: '1x5 0x35'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoVolumeNotProtected",alertstate="firing"}
+        eval_time: 5m
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoVolumeNotProtected",alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVolumeNotProtected",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
+            value: 1
+  - name: ColoVolumeNotProtected does not fire for a pair, nor while its nodes change places
+    interval: 30s
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x20 0x20'
+      - series: 'colo_volume_connected{namespace="vms",volume="db",node="a"}'
+        values: '1x40'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="a"}'
+        values: '1x20 0x20'
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="b"}'
+        values: '0x20 1x20'
+      - series: 'colo_volume_connected{namespace="vms",volume="db",node="b"}'
+        values: '1x40'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="b"}'
+        values: '0x20 1x20'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname=~"ColoVolumeNotProtected|ColoVolumeStale|ColoFailoverFailed"}[20m])
+        eval_time: 20m
+        exp_samples: []
+
+  - name: ColoVolumeSuspended fires while writes are held
+    interval: 30s
+    input_series:
+      - series: 'colo_volume_suspended{namespace="vms",volume="db",node="a"}'
+        values: '0x4 1x10 0x6'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoVolumeSuspended",alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVolumeSuspended",alertstate="firing",namespace="vms",volume="db",node="a",severity="critical"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoVolumeSuspended"}
+        eval_time: 10m
+        exp_samples: []
+  - name: ColoVolumeSuspended does not fire for the moment that an arbiter's answer takes
+    interval: 30s
+    input_series:
+      - series: 'colo_volume_suspended{namespace="vms",volume="db",node="a"}'
+        values: '0x4 1 0x10'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVolumeSuspended",alertstate="firing"}[7m])
+        eval_time: 7m
+        exp_samples: []
+
+  - name: ColoVolumeStale fires where nothing renews the second copy
+    interval: 1m
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x30'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="a"}'
+        values: '0x30'
+      - series: 'colo_resync_bytes_remaining{namespace="vms",volume="db",node="a"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoVolumeStale",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVolumeStale",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
+            value: 1
+  - name: ColoVolumeStale does not fire during a resync
+    interval: 1m
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x30'
+      - series: 'colo_volume_in_sync{namespace="vms",volume="db",node="a"}'
+        values: '0x30'
+      - series: 'colo_resync_bytes_remaining{namespace="vms",volume="db",node="a"}'
+        values: '40000000000-1000000000x30'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname=~"ColoVolumeStale|ColoResyncWithoutProgress"}[30m])
+        eval_time: 30m
+        exp_samples: []
+
+  - name: ColoCheckpointTooOld fires where the guest writes and no checkpoint comes
+    interval: 30s
+    input_series:
+      - series: 'colo_checkpoint_age_seconds{namespace="vms",volume="db",node="a"}'
+        values: '0+30x80'
+      - series: 'colo_checkpoint_age_seconds{namespace="vms",volume="db",node="b"}'
+        values: '1+30x80'
+      - series: 'colo_io_requests_total{namespace="vms",volume="db",node="a",op="write"}'
+        values: '0+100x80'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoCheckpointTooOld",alertstate="firing"}
+        eval_time: 15m
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoCheckpointTooOld",alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoCheckpointTooOld",alertstate="firing",namespace="vms",volume="db",severity="warning"}'
+            value: 1
+  - name: ColoCheckpointTooOld does not fire for a guest that does not write, nor where checkpoints come
+    interval: 30s
+    input_series:
+      - series: 'colo_checkpoint_age_seconds{namespace="vms",volume="idle",node="a"}'
+        values: '0+30x80'
+      - series: 'colo_io_requests_total{namespace="vms",volume="idle",node="a",op="write"}'
+        values: '100x80'
+      - series: 'colo_io_requests_total{namespace="vms",volume="idle",node="a",op="read"}'
+        values: '0+100x80'
+      - series: 'colo_checkpoint_age_seconds{namespace="vms",volume="db",node="a"}'
+        values: '30x80'
+      - series: 'colo_io_requests_total{namespace="vms",volume="db",node="a",op="write"}'
+        values: '0+100x80'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoCheckpointTooOld"}[40m])
+        eval_time: 40m
+        exp_samples: []
+
+  - name: ColoBufferNearlyFull fires before the buffer is full, on the node that has it
+    interval: 30s
+    input_series:
+      - series: 'colo_buffer_bytes{namespace="vms",volume="db",node="b"}'
+        values: '100+100x20'
+      - series: 'colo_buffer_limit_bytes{namespace="vms",volume="db",node="b"}'
+        values: '1000x20'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing",namespace="vms",volume="db",node="b",severity="warning"}'
+            value: 1
+  - name: ColoBufferNearlyFull does not fire for a buffer that checkpoints empty, nor where there is none
+    interval: 30s
+    input_series:
+      - series: 'colo_buffer_bytes{namespace="vms",volume="db",node="b"}'
+        values: '500 990 100 500 990 100 500 990 100'
+      - series: 'colo_buffer_limit_bytes{namespace="vms",volume="db",node="b"}'
+        values: '1000x9'
+      - series: 'colo_buffer_bytes{namespace="vms",volume="db",node="a"}'
+        values: '0x9'
+      - series: 'colo_buffer_limit_bytes{namespace="vms",volume="db",node="a"}'
+        values: '0x9'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoBufferNearlyFull",alertstate="firing"}[5m])
+        eval_time: 4m30s
+        exp_samples: []
+
+  - name: ColoResyncWithoutProgress fires for a resync that hangs
+    interval: 30s
+    input_series:
+      - series: 'colo_resync_bytes_remaining{namespace="vms",volume="db",node="a"}'
+        values: '9000-100x10 8000x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoResyncWithoutProgress",alertstate="firing",namespace="vms",volume="db",node="a",severity="warning"}'
+            value: 1
+  - name: ColoResyncWithoutProgress does not fire for one that has just begun, nor for one that is slow
+    interval: 30s
+    input_series:
+      - series: 'colo_resync_bytes_remaining{namespace="vms",volume="db",node="a"}'
+        values: '0x10 9000-1x60'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoResyncWithoutProgress"}[35m])
+        eval_time: 35m
+        exp_samples: []
+
+  - name: ColoReplicationError fires for the first error of a kind, and for the next
+    interval: 30s
+    input_series:
+      - series: 'colo_replication_errors_total{namespace="vms",volume="db",node="a",error="Forward"}'
+        values: '_x5 1x60 2x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoReplicationError",alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",namespace="vms",volume="db",node="a",error="Forward",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoReplicationError"}
+        eval_time: 20m
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoReplicationError",alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoReplicationError",alertstate="firing",namespace="vms",volume="db",node="a",error="Forward",severity="warning"}'
+            value: 1
+  - name: ColoReplicationError does not fire for a counter that stands, nor for one that an agent's restart set back
+    interval: 30s
+    input_series:
+      - series: 'colo_replication_errors_total{namespace="vms",volume="db",node="a",error="Forward"}'
+        values: '3x40 0x40'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoReplicationError"}[20m])
+        eval_time: 40m
+        exp_samples: []
+
+  - name: ColoCopiesDiffered fires when a verify has found a difference
+    interval: 1m
+    input_series:
+      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="db",node="a"}'
+        values: '0x10 65536x100'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoCopiesDiffered",alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoCopiesDiffered",alertstate="firing",namespace="vms",volume="db",node="a",severity="warning"}'
+            value: 1
+      - expr: ALERTS{alertname="ColoCopiesDiffered"}
+        eval_time: 100m
+        exp_samples: []
+  - name: ColoCopiesDiffered does not fire while verify finds both copies equal, nor after a restart of the agent
+    interval: 1m
+    input_series:
+      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="db",node="a"}'
+        values: '0x90'
+      - series: 'colo_verify_different_bytes_total{namespace="vms",volume="web",node="a"}'
+        values: '65536x90 0x90'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoCopiesDiffered"}[90m])
+        eval_time: 170m
+        exp_samples: []
+
+  - name: ColoFailoverFailed fires where the primary is gone and none takes its place
+    interval: 15s
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x8 stale'
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="b"}'
+        values: '0x40'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoFailoverFailed",alertstate="firing"}
+        eval_time: 2m30s
+        exp_samples: []
+      - expr: ALERTS{alertname="ColoFailoverFailed",alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoFailoverFailed",alertstate="firing",namespace="vms",volume="db",severity="critical"}'
+            value: 1
+  - name: ColoFailoverFailed fires where nobody but the operator is left to tell
+    interval: 15s
+    input_series:
+      - series: 'colo_volume_phase{namespace="vms",volume="db",phase="Protected"}'
+        values: '1x8 stale'
+      - series: 'colo_volume_phase{namespace="vms",volume="db",phase="FailingOver"}'
+        values: '_x8 1x30'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoFailoverFailed",alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoFailoverFailed",alertstate="firing",namespace="vms",volume="db",severity="critical"}'
+            value: 1
+  - name: ColoFailoverFailed does not fire for a failover that takes a few seconds
+    interval: 15s
+    input_series:
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="a"}'
+        values: '1x8 stale'
+      - series: 'colo_volume_primary{namespace="vms",volume="db",node="b"}'
+        values: '0x9 1x30'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoFailoverFailed",alertstate="firing"}[8m])
+        eval_time: 8m
+        exp_samples: []
+
+  - name: ColoAgentDown fires for an agent that does not answer
+    interval: 30s
+    input_series:
+      - series: 'up{job="colo-agent",instance="10.0.0.1:9543"}'
+        values: '1x4 0x20'
+      - series: 'up{job="colo-agent",instance="10.0.0.2:9543"}'
+        values: '1x24'
+      - series: 'up{job="colo-operator",instance="10.1.0.1:8080"}'
+        values: '1x24'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoAgentDown",alertstate="firing",job="colo-agent",instance="10.0.0.1:9543",severity="critical"}'
+            value: 1
+  - name: ColoAgentDown does not fire for one missed scrape, nor for another job
+    interval: 30s
+    input_series:
+      - series: 'up{job="colo-agent",instance="10.0.0.1:9543"}'
+        values: '1x4 0 1x20'
+      - series: 'up{job="node-exporter",instance="10.0.0.1:9100"}'
+        values: '0x25'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoAgentDown",alertstate="firing"}[12m])
+        eval_time: 12m
+        exp_samples: []
+
+  - name: ColoOperatorDown fires where none answers, and where there is none
+    interval: 30s
+    input_series:
+      - series: 'up{job="colo-operator",instance="10.1.0.1:8080"}'
+        values: '1x4 0x20'
+      - series: 'up{job="colo-operator",instance="10.1.0.2:8080"}'
+        values: '1x4 stale'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoOperatorDown",alertstate="firing"}
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoOperatorDown",alertstate="firing",severity="critical"}'
+            value: 1
+  - name: ColoOperatorDown does not fire while one of two answers
+    interval: 30s
+    input_series:
+      - series: 'up{job="colo-operator",instance="10.1.0.1:8080"}'
+        values: '0x30'
+      - series: 'up{job="colo-operator",instance="10.1.0.2:8080"}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoOperatorDown"}[15m])
+        eval_time: 15m
+        exp_samples: []
