@@ -30,7 +30,7 @@ def content(sequence, block):
 
 
 def connect(uri, bound_s=RECONNECT_BOUND_S):
-    """Bounded attempts: between two primaries there is nobody to answer."""
+    """Retries for a limited time, because no server answers during a failover."""
     end = time.monotonic() + bound_s
     while True:
         handle = nbd.NBD()
@@ -45,7 +45,7 @@ def connect(uri, bound_s=RECONNECT_BOUND_S):
 
 
 class Journal:
-    """One line an event, flushed at once: "I seq block" before a write is sent, "A seq block" when it is acknowledged."""
+    """One line per event, flushed at once: "I seq block" before a write is sent, "A seq block" when it is acknowledged."""
 
     def __init__(self, path):
         self.file = open(path, "a", buffering=1)
@@ -73,7 +73,7 @@ class Journal:
 
 
 def drain(handle, pending, journal, gap):
-    """Takes what was answered; returns the writes that failed, to be sent again."""
+    """Records the acknowledged writes. Returns the failed ones, which must be sent again."""
     failed = []
     for cookie in list(pending):
         sequence, block, buffer = pending[cookie]

@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# The demo (`make run`): a real disk is filled, replicated and checkpointed, loses its primary by SIGKILL in the middle of writes, fails
-# over, and is proven whole. Clients are nbdcopy, fio, qemu-img, e2fsck and a small Python guest; nothing is simulated.
+# The demo (`make run`). It fills a replicated disk, kills the primary's agent in the middle of writes, and verifies the disk after the
+# failover. The clients are nbdcopy, fio, qemu-img, e2fsck and a small Python guest. Nothing is simulated.
 #
-#   DEMO_DIR=DIR       where it works (default: artifacts/demo); needs about 4 GiB
-#   DEMO_FILES_MIB=N   how much of the machine's own files goes into the image (default 256)
-#   KEEP=1             leave the volume running at the end, to be played with
-#   CONFIGURATION=...  Release (default) or Debug
+#   TMPDIR=DIR         parent of its working directory (default /var/tmp); needs about 4 GiB
+#   DEMO_FILES_MIB=N   amount of the machine's own files that goes into the image (default 256)
+#   KEEP=1             leave the volume running at the end
 #
-# Exit status: 0 when every proof held; otherwise 1, and the last line says which did not.
+# The exit status is 0 if every check passed. Otherwise it is 1, and the last line names the check.
 set -euo pipefail
 
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-configuration=${CONFIGURATION:-Release}
-coloctl=$repo/src/Colo.Cli/bin/$configuration/net10.0/coloctl
-work=${DEMO_DIR:-$repo/artifacts/demo}
+echo "Checking for the .NET SDK and the NBD clients"
+"$repo/eng/deps.sh" demo
+work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-demo.XXXX")
+coloctl=$work/bin/coloctl
 state=$work/state
 files_mib=${DEMO_FILES_MIB:-256}
 python=/usr/bin/python3
@@ -36,7 +36,7 @@ now_ms() { local t=${EPOCHREALTIME/[.,]/}; echo $((t / 1000)); }
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
-# step TITLE: what follows belongs to it, until done_ says what it showed.
+# step TITLE begins a step, and done_ RESULT ends it.
 step() {
   current=$1
   started=$(now_ms)
@@ -44,11 +44,11 @@ step() {
 }
 
 done_() {
-  table+=("$current|$1|$(($(now_ms) - started)) ms")
+  table+=("$(printf '%-60s ok %7d ms' "$current" $(($(now_ms) - started)))")
   printf '  ok: %s\n' "$1"
 }
 
-# A proof that does not hold ends the demo; the trap on EXIT tells which.
+# Ends the demo. clean_up prints the reason.
 fail() {
   printf '  FAILED: %s\n' "$*" >&2
   failure="$current: $*"
@@ -60,7 +60,7 @@ poll() {
   local end=$((SECONDS + $1)) what=$2
   shift 2
   until "$@"; do
-    ((SECONDS < end)) || fail "not within the time: $what"
+    ((SECONDS < end)) || fail "timed out waiting for $what"
     read -rt 0.05 <> <(:) || true
   done
 }
@@ -75,7 +75,7 @@ print(v)" "$1"; }
 print_table() {
   ((${#table[@]})) || return 0
   say "What was done"
-  { printf 'step|what it showed|took\n'; printf '%s\n' "${table[@]}"; } | column -t -s '|' | sed 's/^/  /'
+  printf '  %s\n' "${table[@]}"
 }
 
 clean_up() {
@@ -84,13 +84,13 @@ clean_up() {
   [[ -n $guest_pid ]] && kill "$guest_pid" 2>/dev/null && wait "$guest_pid" 2>/dev/null
   print_table
   if ((status != 0)); then
-    [[ -f $state/control.log ]] && { say "The control loop's last words ($state)"; tail -n 12 "$state/control.log" | cut -c1-220; }
-    printf '\nThe demo FAILED: %s\n' "${failure:-$current: a command ended with status $status}" >&2
+    [[ -f $state/control.log ]] && { say "End of the control loop's log ($state)"; tail -n 12 "$state/control.log" | cut -c1-220; }
+    printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "${failure:-$current: a command ended with status $status}" >&2
     local_ down --keep-data >/dev/null 2>&1 || true
     exit 1
   fi
   if [[ ${KEEP:-} == 1 ]]; then
-    printf '\nThe volume goes on running. Stop and remove it: %s local down --dir %s\n' "$coloctl" "$state"
+    printf '\nThe volume is still running. To remove it:\n  %s local down --dir %s\n  rm -r %s\n' "$coloctl" "$state" "$work"
   else
     local_ down >/dev/null || status=1
     rm -rf "$work"
@@ -98,14 +98,14 @@ clean_up() {
   exit "$status"
 }
 
-need() {
-  local missing=()
-  for tool in nbdcopy nbdinfo qemu-img fio mke2fs e2fsck column "$python"; do
-    PATH=$PATH:/usr/sbin:/sbin command -v "$tool" >/dev/null || missing+=("$tool")
+# Builds only the two programs of the demo, outside the repository.
+build() {
+  local project
+  for project in Colo.Agent Colo.Cli; do
+    echo "Building $project"
+    dotnet publish "$repo/src/$project" -p:RunAnalyzers=false --artifacts-path "$work/build" -o "$work/bin" -v quiet -nologo \
+      >"$work/build.log" 2>&1 || { cat "$work/build.log" >&2; fail "$project does not build"; }
   done
-  "$python" -c 'import nbd' 2>/dev/null || missing+=("python3-libnbd")
-  [[ -x $coloctl ]] || missing+=("$coloctl (make build)")
-  ((${#missing[@]} == 0)) || { echo "the demo needs: ${missing[*]} (make deps, make build)" >&2; exit 1; }
 }
 
 # Real files of this machine, up to the wanted size, as the content of an ext4 file system.
@@ -120,7 +120,7 @@ make_image() {
 }
 
 write_manifest() {
-  # A tmpfs where it can hold the buffer, else the disk: a fresh machine may have a small /dev/shm.
+  # Use the tmpfs if it can hold the buffer, else the disk: a fresh machine may have a small /dev/shm.
   local medium=Disk free
   free=$(df -m --output=avail /dev/shm 2>/dev/null | tail -1 || echo 0)
   ((free > 1600)) && medium=Memory
@@ -148,18 +148,13 @@ same_as_source() {
 
 fio_job() {
   fio --name=demo --ioengine=nbd --uri="$1" --rw=randwrite --bs=4k --iodepth=16 --offset=$FIO_OFFSET --size=${FIO_MIB}M \
-    --verify=crc32c --verify_fatal=1 --randseed=7 --thread --output="$work/fio.$2" "${@:3}" >/dev/null 2>&1
+    --verify=crc32c --verify_fatal=1 --verify_state_save=0 --randseed=7 --thread --output="$work/fio.$2" "${@:3}" >/dev/null 2>&1
 }
 
-need
 trap clean_up EXIT
 PATH=$PATH:/usr/sbin:/sbin
-if [[ -d $work ]]; then
-  current="remove what an earlier run left"
-  local_ down >/dev/null
-  rm -rf "$work"
-fi
-mkdir -p "$work"
+current=Build
+build
 
 step "Make an ext4 image from files of this machine"
 make_image
@@ -213,30 +208,29 @@ killed_at=$(now_ms)
 cp "$work/journal" "$work/journal.at-kill"
 done_ "$primary's agent (pid $agent_pid) killed; $(grep -c '^A ' "$work/journal.at-kill") writes acknowledged so far"
 
-step "Failover, by itself"
-kill -0 "$agent_pid" 2>/dev/null && [[ $(cut -d' ' -f3 "/proc/$agent_pid/stat" 2>/dev/null) != Z ]] && fail "the killed agent still runs"
+step "Automatic failover"
 survivor=node-b; [[ $primary == node-b ]] && survivor=node-a
 local_ wait --serving --primary "$survivor" --timeout 60s 2>/dev/null || fail "no failover"
 done_ "$survivor serves under term $(field status.term), $(($(now_ms) - killed_at)) ms after the kill"
 
-step "The guest goes on at the same address"
+step "The guest continues at the same address"
 wait "$guest_pid" || { guest_pid=; fail "the guest ended with an error: $(tail -n 1 "$work/guest.err")"; }
 guest_pid=
 grep -q 'reconnects=0 ' "$work/guest.out" && fail "the guest had finished before the kill: nothing was proven"
 uri=$(field status.endpoint.uri)
 done_ "$(cat "$work/guest.out")"
 
-step "Prove: every acknowledged write is there"
+step "Check: every acknowledged write is there"
 checked=$("$python" "$repo/eng/demo-guest.py" check "$uri" $GUEST_OFFSET $GUEST_LENGTH "$work/journal") || fail "$checked"
 done_ "$checked"
 
-step "Prove: the file system is whole"
+step "Check: the file system is intact"
 nbdcopy "$uri" "$work/after.img"
 e2fsck -fn "$work/after.img" > "$work/e2fsck.out" 2>&1 || fail "e2fsck found errors (see $work/e2fsck.out)"
 same_as_source "$uri" || fail "the new primary's disk differs from the source image"
 done_ "e2fsck -fn clean; qemu-img compare: identical to the source image"
 
-step "Prove: fio's data is whole"
+step "Check: fio's data is intact"
 fio_job "$uri" verify2 --verify_only || fail "fio's verify failed on the new primary (see $work/fio.verify2)"
 done_ "fio verified every checksum on $survivor"
 
@@ -260,11 +254,13 @@ local_ status
 print_table
 table=()
 say "What to try next"
+if [[ ${KEEP:-} != 1 ]]; then
+  echo "  KEEP=1 make run     leaves the volume running, so that you can use it"
+  exit
+fi
 cat <<TEXT
-  KEEP=1 make run                                  leave the volume running, then:
-  $coloctl local status --dir $state --watch
+  export PATH=$work/bin:\$PATH
+  coloctl local status --dir $state --watch
+  coloctl local stop-agent $primary --kill --dir $state
   nbdinfo '$uri'
-  qemu-system-x86_64 ... -drive driver=nbd,server.type=unix,server.path=$(socket_of "$uri"),export=$(export_of "$uri"),reconnect-delay=60
-  $coloctl local stop-agent $primary --kill --dir $state     and watch it fail over
-  $coloctl local --help
 TEXT

@@ -1,25 +1,35 @@
 #!/usr/bin/env bash
-# Makes sure that everything the make targets call is there. Installs Debian packages when it may (root or sudo without a
-# password), else names exactly what is missing. Does nothing, quickly, when all is there.
+# Checks for the .NET SDK and installs missing Debian packages. Without root or passwordless sudo it prints the command to run instead.
 #
-#   eng/deps.sh            what build, test and demo need
-#   eng/deps.sh cluster    also what the cluster of `make e2e` needs
+#   eng/deps.sh build      the SDK only
+#   eng/deps.sh demo       the NBD clients of `make run`
+#   eng/deps.sh [test]     everything that `make test` needs
+#   eng/deps.sh cluster    also the container runtime for `make e2e`
 set -euo pipefail
 cd "$(dirname "$0")/.."
-readonly extra=${1:-}
+readonly purpose=${1:-test}
 
-# A package is asked for only where what it brings is not there: <package> <a command, or a path (globs allowed)>.
-requirements() {
+# Each line has a package, and a command or path (globs allowed) that shows that it is installed.
+demo_requirements() {
   cat <<'LIST'
-qemu-system-x86     qemu-system-x86_64
 qemu-utils          qemu-img
-qemu-block-extra    /usr/lib/*/qemu/block-*.so
-nbdkit              nbdkit
 libnbd-bin          nbdinfo
 python3-libnbd      /usr/lib/python3/dist-packages/nbd.py
-nbd-client          nbd-client
 fio                 fio
 e2fsprogs           mke2fs
+LIST
+}
+
+test_requirements() {
+  demo_requirements
+  kubernetes_requirements
+  # The test guest boots the distribution's kernel with its virtio modules.
+  echo "linux-image-cloud-$(dpkg --print-architecture 2>/dev/null || echo amd64) /boot/vmlinuz-*"
+  cat <<'LIST'
+qemu-system-x86     qemu-system-x86_64
+qemu-block-extra    /usr/lib/*/qemu/block-*.so
+nbdkit              nbdkit
+nbd-client          nbd-client
 busybox-static      /bin/busybox
 cpio                cpio
 gnutls-bin          certtool
@@ -39,7 +49,7 @@ faketime            faketime
 LIST
 }
 
-# What eng/kube.sh makes Kubernetes' programs with, once; nothing of it where they are in its cache already.
+# eng/kube.sh builds Kubernetes with these. They are not needed once the programs are in its cache.
 kubernetes_requirements() {
   local cache=${COLO_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/kube}
   if [[ ! -x ${KUBEBUILDER_ASSETS:-}/kube-apiserver && -z $(compgen -G "$cache/v*/kube-apiserver") ]]; then
@@ -63,11 +73,12 @@ LIST
 }
 
 cluster_requirements() {
+  test_requirements
   cat <<'LIST'
+bsdextrautils                column
 containerd                   containerd
 runc                         runc
 containernetworking-plugins  /usr/lib/cni/bridge
-iptables                     iptables
 conntrack                    conntrack
 socat                        socat
 ethtool                      ethtool
@@ -86,9 +97,7 @@ missing_packages() {
     else
       command -v "$probe" >/dev/null || PATH=$PATH:/usr/sbin:/sbin command -v "$probe" >/dev/null || echo "$package"
     fi
-  done < <(requirements; kubernetes_requirements; [[ $extra != cluster ]] || cluster_requirements)
-  # The test guest boots a kernel of the distribution; its virtio modules come along.
-  compgen -G '/boot/vmlinuz-*' >/dev/null || echo "linux-image-cloud-$(dpkg --print-architecture 2>/dev/null || echo amd64)"
+  done < <("${purpose}_requirements")
 }
 
 install_packages() {
@@ -99,13 +108,11 @@ install_packages() {
     else
       echo "error: missing Debian packages; install them with:" >&2
       echo "  sudo apt-get install --no-install-recommends $*" >&2
-      # Whoever has to ask somebody for these asks once.
-      command -v dotnet >/dev/null || tell_of_dotnet
       exit 1
     fi
   fi
   if ! command -v apt-get >/dev/null; then
-    echo "error: this is no Debian system (no apt-get); install the equivalents of: $*" >&2
+    echo "error: this is not a Debian system (no apt-get); install the equivalents of: $*" >&2
     exit 1
   fi
   compgen -G '/var/lib/apt/lists/*Packages*' >/dev/null || "${as_root[@]}" apt-get update -q
@@ -115,28 +122,34 @@ install_packages() {
       "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null; }
 }
 
-tell_of_dotnet() {
+explain_missing_dotnet() {
   echo "error: the .NET 10 SDK is missing (Debian does not package it). Install it one of these ways:" >&2
   echo "  curl -fsSL https://dot.net/v1/dotnet-install.sh | bash -s -- --channel 10.0   # then add ~/.dotnet to PATH" >&2
   echo "  or the package dotnet-sdk-10.0 from https://learn.microsoft.com/dotnet/core/install/linux-debian" >&2
 }
 
 require_dotnet() {
-  local major
+  local output
   if ! command -v dotnet >/dev/null; then
-    tell_of_dotnet
+    explain_missing_dotnet
     exit 1
   fi
-  # The SDK itself checks global.json; outside of it `dotnet --version` fails with a reason worth showing.
-  if ! major=$(dotnet --version 2>&1); then
+  # `dotnet --version` checks global.json and explains a mismatch.
+  if ! output=$(dotnet --version 2>&1); then
     echo "error: no installed .NET SDK satisfies global.json (10.0.100 or a later 10.0 SDK):" >&2
-    echo "$major" >&2
+    echo "$output" >&2
     exit 1
   fi
 }
 
 main() {
   local missing
+  require_dotnet
+  case $purpose in
+    build) return ;;
+    demo | test | cluster) ;;
+    *) echo "usage: eng/deps.sh [build|demo|test|cluster]" >&2; exit 2 ;;
+  esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then
     install_packages "${missing[@]}"
@@ -146,7 +159,6 @@ main() {
       exit 1
     fi
   fi
-  require_dotnet
 }
 
 main
