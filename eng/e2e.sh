@@ -39,7 +39,7 @@ publish() {
   echo "published in $((SECONDS - start)) s"
 }
 
-# What is built, and the same once more under another tag, to upgrade to.
+# Loads the images, and gives them a second tag for the upgrade scenario.
 load_images() {
   local archives=("$results/images/operator.tar" "$results/images/agent.tar") node role
   tests/cluster/load.sh "${archives[@]}"
@@ -57,7 +57,6 @@ install_chart() {
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s --set admissionPolicy.enabled=false >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
-  # A pool of its own is made by the kubelet; nodes are Ready, agents are.
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
 }
 
@@ -76,7 +75,7 @@ repeat_failed() {
   eng/repeat.sh "$results/results.json" "$repeat_seconds" nsenter --net="$network" -- "$program" >"$results/repeated"
 }
 
-# A line a scenario: what it is called, how it ended, how long it took, what it measured.
+# Prints the name, result, duration and measurements of each scenario.
 print_table() {
   local name status seconds
   printf '\n'
@@ -102,7 +101,7 @@ clean_up() {
   trap - EXIT INT TERM
   collect_logs
   if [[ ${KEEP:-} == 1 ]]; then
-    echo "the cluster goes on running; tests/cluster/README.md tells how to look at it, tests/cluster/down.sh removes it"
+    echo "The cluster is still running (see tests/cluster/README.md). Remove it with tests/cluster/down.sh."
   else
     tests/cluster/down.sh 2>>"$results/cluster.log" || status=1
   fi
@@ -124,7 +123,7 @@ print_sum() {
   ((failed == 0))
 }
 
-# What no package can bring.
+# Checks the requirements that no package provides.
 possible() {
   local lacks=""
   [[ $(id -u) == 0 ]] || lacks="root: it makes namespaces, cgroups and containers"

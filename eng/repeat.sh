@@ -11,7 +11,7 @@ results=$1 seconds=$2
 shift 2
 again=${results%.json}.again
 
-# What a terminal printed is in the file with its control characters, which are not valid JSON.
+# Captured terminal output contains control characters, which are not valid JSON.
 failed_tests() {
   tr -d '\000-\037' <"$results" | jq -r '.results.tests[] | select(.status == "failed")
     | ["\(.extra.type).\(.extra.method)", .name[0:200], (.message // "")[0:400]] | @tsv'

@@ -1,39 +1,37 @@
 #!/usr/bin/env bash
-# Runs every test project that `make build` built, JOBS at a time, each with its own log and result file under artifacts/test,
-# and adds up what they report. The last line of output is the sum: "N passed, N failed[, N skipped]".
+# Runs test projects, JOBS at a time. TESTS selects them by name or by folder of tests/. Logs and results go to artifacts/test.
+# The last line of output is the sum: "N passed, N failed[, N skipped]". A project that crashes, hangs or runs no test counts as one failure.
 #
-# A project that crashes, hangs or runs no test at all counts as one failure: silence is not success.
-#
-# When all have ended, what failed is repeated once, alone. If it passes then, it counts as passed and is listed as "flaky: NAME" at the end.
+# At the end each failed test is repeated once, alone. If it passes then, it counts as passed and is listed as "flaky: NAME".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 configuration=${CONFIGURATION:-Release}
-jobs=${JOBS:-2}
+jobs=${JOBS:-3}
 filter=${FILTER:-}
 results=artifacts/test
-# Of some hundred processes that live for seconds each: a start costs a tenth less without the profiling for later optimisation.
-export DOTNET_TieredPGO=0
-# A hang detector, far above what the slowest project needs on a busy two-core machine (Colo.Operator.Tests was seen to need more than 1,200 s).
-limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
-# All projects together, and all repeats together. With them .ci/run stays below 90 minutes, whatever hangs.
-readonly total_seconds=3780 repeat_seconds=300
+# The tests start about a thousand processes that live for seconds. These settings save the CPU time that their runtimes would spend
+# on optimizing code, on spinning in idle threads and on collecting garbage. The cluster scenarios run with the defaults.
+export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x400 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+export GOGC=400
+# Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
+limit_seconds=${TEST_TIMEOUT_SECONDS:-1500}
+# Limits for all projects together and for all repeats together.
+readonly total_seconds=2700 repeat_seconds=300
+# These start first, so that none of them runs alone at the end.
+readonly slowest=(Colo.Operator.Tests Colo.Agent.Tests Colo.Simulation.Tests Colo.Kubectl.Tests Colo.Cli.Tests Colo.EndToEnd.Tests)
 
-# The slow ones first, so that they do not trail behind the rest.
 select_projects() {
-  if [[ -n ${TESTS:-} ]]; then
-    tr -s ' ' '\n' <<<"$TESTS"
-    return
-  fi
-  local slow="Colo.Cli.Tests Colo.Agent.Tests Colo.EndToEnd.Tests Colo.Conformance.Tests" name
-  for name in $slow; do echo "$name"; done
-  for name in tests/*/*.Tests; do
-    name=${name##*/}
-    [[ " $slow " == *" $name "* ]] || echo "$name"
+  local name selected=()
+  for name in ${TESTS:-integration simulation unit}; do
+    if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
   done
+  selected=("${selected[@]##*/}")
+  for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
+  for name in "${selected[@]}"; do [[ " ${slowest[*]} " == *" $name "* ]] || echo "$name"; done
 }
 
-# "passed failed skipped". What a terminal printed stands in the file with its control characters as they are, which is no JSON.
+# Prints "passed failed skipped". Captured terminal output contains control characters, which are not valid JSON.
 summary_of() {
   tr -d '\000-\037' <"$results/$1.json" 2>/dev/null | jq -r '.results.summary | "\(.passed) \(.failed) \(.skipped)"' 2>/dev/null
 }
@@ -64,7 +62,7 @@ run_project() {
   printf '%-26s %5d passed %4d failed %4d skipped %5d s  %s\n' "$name" "$passed" "$failed" "$skipped" $((SECONDS - start)) "$note"
   if [[ $failed -gt 0 ]]; then
     echo "---- $results/$name.log ----"
-    # The failures with their messages; where there is none (a crash), the end of the log.
+    # The failures with their messages, or the end of the log after a crash.
     grep -A 25 -F '[FAIL]' "$results/$name.log" | head -n 200 || tail -n 60 "$results/$name.log"
     echo "----"
   fi
@@ -89,16 +87,19 @@ repeat_failed() {
   if ((failed == 0)); then echo "flaky: $name: $note"; else echo "FAILED $name: $note"; fi
 }
 
-# What is left for a project that starts now.
+# The time limit of a project that starts now.
 limit_now() { echo $((total_seconds - SECONDS < limit_seconds ? total_seconds - SECONDS : limit_seconds)); }
 
 main() {
   mkdir -p "$results"
-  # Before the clock of any project runs: on a new machine this builds Kubernetes.
-  eng/kube.sh >/dev/null
-  eng/crdserver/build.sh >/dev/null
-  local names name passed=0 failed=0 skipped=0 p f s start=$SECONDS running=0 repeats_end
+  local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end
   mapfile -t names < <(select_projects)
+  # On a new machine these compile Kubernetes. That time must not count against a project's limit.
+  if [[ ${TESTS:-} != unit ]]; then
+    eng/kube.sh >/dev/null
+    eng/crdserver/build.sh >/dev/null
+  fi
+  SECONDS=0
   for name in "${names[@]}"; do
     if [[ $running -ge $jobs ]]; then
       wait -n
@@ -123,7 +124,7 @@ main() {
     echo "no test was run"
   fi
 
-  echo "tests took $((SECONDS - start)) s; logs and results are in $results"
+  echo "tests took $SECONDS s; logs and results are in $results"
   # The failures first, then what was flaky.
   sort "$results/repeated"
   echo "$passed passed, $failed failed$([[ $skipped -gt 0 ]] && echo ", $skipped skipped")"

@@ -86,7 +86,7 @@ main() {
   exec 9>"$cache/crdserver.lock"
   flock 9
   if [[ ! -x $program ]]; then
-    # What a build that was killed left behind. The lock says that none is running.
+    # Remove the leftovers of killed builds. The lock guarantees that no other build runs.
     rm -rf "$cache"/crdserver-build.*
     work=$(mktemp -d "$cache/crdserver-build.XXXXXX")
     (build "$work") >&2 9>&-
