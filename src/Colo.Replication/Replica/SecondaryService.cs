@@ -265,7 +265,6 @@ public sealed class SecondaryService
         return SecondaryReplica.OpenAsync(
             new()
             {
-                Uid = new(spec.Uid),
 
                 // Shorter than the primary's forward timeout, which would otherwise make every full buffer a lost secondary.
                 Buffer = new(

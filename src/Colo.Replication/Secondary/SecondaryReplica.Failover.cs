@@ -1,8 +1,12 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>After a failover: the buffers are committed in the background while the disk is served.</summary>
+/// <summary>
+/// Promotes the secondary. For LatestWrite it serves its disk. For LastCheckpoint it serves the buffers over the disk, and commits them
+/// into the disk in the background.
+/// </summary>
 public sealed partial class SecondaryReplica
 {
     /// <summary>Between two attempts to commit: doubles from the first to the last. Each attempt copies the whole buffer again, and a disk that was
@@ -10,10 +14,101 @@ public sealed partial class SecondaryReplica
     private static readonly TimeSpan FirstCommitPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestCommitPause = TimeSpan.FromSeconds(30);
 
+    private FailoverCommit? failoverCommit;
+
+    /// <summary>The promoted disk. Refuses with Shutdown until Stop(failover), then serves. Disposing it does nothing.</summary>
+    public IBlockDevice PromotedDisk { get; }
+
+    /// <summary>The end of the background commit of a failover: true if the state is Done, false if the replica was closed before.</summary>
+    public Task<bool> CommitCompletion { get; private set; } = Task.FromResult(true);
+
+    /// <summary>Why it cannot be promoted to this recovery point now; null: it can.</summary>
+    public string? PromotionRefusal(RecoveryPoint recoveryPoint) => PromotionRefusal(recoveryPoint == RecoveryPoint.LastCheckpoint);
+
+    /// <summary>Failover: serves what <paramref name="recoveryPoint"/> says, at once. Otherwise: a last checkpoint, then done.</summary>
+    /// <exception cref="ReplicationException">the disk is being filled, or there is no last checkpoint.</exception>
+    public async ValueTask StopAsync(Term term, bool failover, RecoveryPoint recoveryPoint)
+    {
+        // From here on the old primary's forwards are refused, whatever becomes of the rest.
+        await terms.AcceptAsync(term);
+        gate.Hold();
+        try
+        {
+            await calls.WaitAsync(CancellationToken.None);
+            try
+            {
+                await StopHeldAsync(term, failover, recoveryPoint);
+            }
+            finally
+            {
+                calls.Release();
+            }
+        }
+        finally
+        {
+            gate.Release();
+        }
+    }
+
+    /// <summary>Before it is closed: a commit that is not over by then is left to the next process. Flushes that wait for it get Shutdown.</summary>
+    public void EndCommit(TimeSpan after) => closing.CancelAfter(after);
+
+    private async ValueTask StopHeldAsync(Term term, bool failover, RecoveryPoint recoveryPoint)
+    {
+        bool commits = failover && recoveryPoint == RecoveryPoint.LastCheckpoint;
+        ReplicationState next = ReplicationTransitions.Next(
+            State,
+            commits ? ReplicationEvent.FailoverWithCommit : failover ? ReplicationEvent.FailoverAtOnce : ReplicationEvent.Stop);
+        if (IsOver)
+        {
+            RefuseNewTerm(term);
+            return;
+        }
+
+        if (PromotionRefusal(commits) is { } refusal)
+        {
+            throw new ReplicationException(ReplicationFault.WrongState, refusal);
+        }
+
+        if (!failover)
+        {
+            await SwapForCheckpointAsync();
+        }
+
+        await gate.DrainAsync();
+        endedUnder = term;
+        if (commits)
+        {
+            // The commit changes these grains, and no other replica's map has them.
+            EpochBuffers kept = buffers!;
+            await (lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? ValueTask.CompletedTask);
+            await pairs.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
+            BeginCommit(buffers!);
+            return;
+        }
+
+        await pairs.CommitAsync(new EpochRecord(Epoch, EpochPhase.Done), taken: null);
+        Promote(next);
+    }
+
+    /// <summary>Why this copy must not be promoted now: the disk holds parts of two moments, or the buffers keep no checkpoint. Null: it may.</summary>
+    /// <param name="fromBuffers">To what the buffers keep (LastCheckpoint), which a resync leaves as it was.</param>
+    private string? PromotionRefusal(bool fromBuffers)
+    {
+        // Started for a resync, but no primary has written yet: the disk still holds what it held.
+        bool isUntouched = awaitsAnnouncement && IsOfOneMoment;
+        return (isResyncTarget || IsMixture) && !isUntouched && !(fromBuffers && HasView)
+            ? "the secondary disk is being filled: it must not be promoted"
+                + (HasView ? "; LastCheckpoint gives back what it held before" : string.Empty)
+            : fromBuffers && !HasView
+                ? "it holds no last checkpoint; LatestWrite is what its disk holds"
+            : null;
+    }
+
     private void BeginCommit(EpochBuffers buffered)
     {
-        stack.Commit = new FailoverCommit(disk, buffered, stack.View, errors);
-        stack.Serve = SecondaryServe.Committing;
+        failoverCommit = new FailoverCommit(disk, buffered, view, errors);
+        serving = Serving.Committing;
         Enter(ReplicationState.Failover);
         buffered.Ended.TrySetResult();
         CommitCompletion = Task.Run(CommitAsync);
@@ -23,7 +118,7 @@ public sealed partial class SecondaryReplica
     /// <returns>False if the replica is closed before that. The record still says Committing, and the next process commits from the start.</returns>
     private async Task<bool> CommitAsync()
     {
-        FailoverCommit commit = stack.Commit!;
+        FailoverCommit commit = failoverCommit!;
         for (TimeSpan pause = FirstCommitPause; await commit.RunAsync(closing.Token) is { } copied; pause = Longer(pause))
         {
             if (await EndCommitAsync(commit, copied))
@@ -44,10 +139,10 @@ public sealed partial class SecondaryReplica
     private async Task<bool> EndCommitAsync(FailoverCommit commit, bool copied)
     {
         await calls.WaitAsync(CancellationToken.None);
-        stack.Gate.Hold();
+        gate.Hold();
         try
         {
-            await stack.Gate.DrainAsync();
+            await gate.DrainAsync();
             if (copied && await commit.TryRecordAsync(pairs, Epoch))
             {
                 Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
@@ -61,7 +156,7 @@ public sealed partial class SecondaryReplica
         }
         finally
         {
-            stack.Gate.Release();
+            gate.Release();
             calls.Release();
         }
     }
@@ -71,11 +166,11 @@ public sealed partial class SecondaryReplica
     /// <summary>With the gate held: the secondary disk alone is served from here on.</summary>
     private void Promote(ReplicationState next)
     {
-        EpochBuffers? old = stack.Buffers;
-        stack.Serve = SecondaryServe.Promoted;
-        stack.HasView = false;
-        stack.Buffers = null;
-        stack.Commit = null;
+        EpochBuffers? old = buffers;
+        serving = Serving.Promoted;
+        HasView = false;
+        buffers = null;
+        failoverCommit = null;
         old?.Ended.TrySetResult();
         pairs.Drop(old);
         Enter(next);

@@ -341,7 +341,7 @@ public sealed class PrimaryTests
     {
         InstantDisk disk = new(1 << 20);
         await using SecondaryReplica secondary = await SecondaryReplica.OpenAsync(
-            new SecondaryReplicaOptions { Uid = Uid, Buffer = new(1 << 30, BufferFullPolicy.Detach) },
+            new SecondaryReplicaOptions { Buffer = new(1 << 30, BufferFullPolicy.Detach) },
             disk, new MemoryEpochStore(1 << 20), new MemoryTermStore(), One, TimeProvider.System);
         await secondary.StartAsync(One, filling: false);
         ReplicationTarget target = secondary.OpenTarget(One);

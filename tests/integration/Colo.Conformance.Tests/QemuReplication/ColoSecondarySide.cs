@@ -42,7 +42,7 @@ internal sealed class ColoSecondarySide : ISecondarySide
         string path = directory.File("colo-secondary.raw");
         RawFile disk = RawFile.Create(path, lengthBytes);
         SecondaryReplica replica = await SecondaryReplica.OpenAsync(
-            new SecondaryReplicaOptions { Uid = new VolumeUid("pair"), Buffer = new BufferPolicy(4 * lengthBytes, BufferFullPolicy.Detach) },
+            new SecondaryReplicaOptions { Buffer = new BufferPolicy(4 * lengthBytes, BufferFullPolicy.Detach) },
             disk,
             new EpochStore(directory.File("colo-buffer"), path, lengthBytes),
             new MemoryTermStore(),

@@ -88,7 +88,7 @@ public sealed class LineagePair : IAsyncDisposable
     {
         node.Lineage ??= await ReplicaLineage.OpenAsync(node.Store, LengthBytes, node.Life);
         node.Secondary = await SecondaryReplica.OpenAsync(
-            new SecondaryReplicaOptions { Uid = Uid, Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
+            new SecondaryReplicaOptions { Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
             node.Device,
             node.Epochs,
             node.Terms,

@@ -93,7 +93,7 @@ public sealed class Pair : IAsyncDisposable
 
     public async Task<SecondaryReplica> OpenSecondaryAsync(IEpochStore epochs, BufferPolicy? buffer = null, Term? term = null) =>
         await SecondaryReplica.OpenAsync(
-            new SecondaryReplicaOptions { Uid = Uid, Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
+            new SecondaryReplicaOptions { Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
             SecondaryDisk,
             epochs,
             SecondaryTerms,

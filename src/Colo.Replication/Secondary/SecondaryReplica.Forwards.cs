@@ -1,0 +1,256 @@
+using System.Runtime.CompilerServices;
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Applies the requests that the primary forwards. If a checkpoint is kept, the first write to a grain saves its old content first.
+/// </summary>
+public sealed partial class SecondaryReplica
+{
+    private LatchedError? forwardFailure;
+
+    /// <summary>What a primary of <paramref name="term"/> writes to; make one for each connection or export. Refuses with Shutdown before
+    /// Start, once a higher term was seen, and once promoted. Disposing it ends that access, not the replica.</summary>
+    /// <exception cref="StaleTermException">this node has seen a higher term.</exception>
+    public ReplicationTarget OpenTarget(Term term)
+    {
+        terms.Refuse(term);
+        return new(this, disk, term);
+    }
+
+    /// <summary>The newest content: what the primary falls back to where its own disk fails.</summary>
+    internal ValueTask<BlockStatus> ReadAsync(ReplicationTarget target, long offsetBytes, Memory<byte> destination) =>
+        Accepts(target) ? disk.ReadAsync(offsetBytes, destination) : new(BlockStatus.Shutdown);
+
+    internal ValueTask<BlockStatus> WriteAsync(ReplicationTarget target, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        BlockStatus refused = target.CheckWrite(offsetBytes, source.Length);
+        if (refused != BlockStatus.Ok)
+        {
+            return new(refused);
+        }
+
+        BlockRange range = new(offsetBytes, source.Length);
+        if (!gate.TryEnter())
+        {
+            return WriteSlowAsync(target, entered: false, zeroes: false, range, source, flags);
+        }
+
+        if (!Accepts(target) || NeedsCopy(range) || awaitsAnnouncement)
+        {
+            return WriteSlowAsync(target, entered: true, zeroes: false, range, source, flags);
+        }
+
+        ValueTask<BlockStatus> write = disk.WriteAsync(offsetBytes, source, flags);
+        if (!write.IsCompletedSuccessfully)
+        {
+            return FinishWriteAsync(write, range);
+        }
+
+        gate.Exit();
+        BlockStatus status = write.Result;
+        return new(status == BlockStatus.Ok ? status : WriteFailed(range, status));
+    }
+
+    internal ValueTask<BlockStatus> WriteZeroesAsync(ReplicationTarget target, BlockRange range, RequestFlags flags)
+    {
+        BlockStatus refused = target.CheckWrite(range.Offset, range.Length);
+        if (refused != BlockStatus.Ok || ((flags & RequestFlags.FastOnly) != 0 && !disk.Capabilities.CanZeroFast))
+        {
+            return new(refused == BlockStatus.Ok ? BlockStatus.NotSupported : refused);
+        }
+
+        return WriteSlowAsync(target, gate.TryEnter(), zeroes: true, range, default, flags & ~RequestFlags.FastOnly);
+    }
+
+    internal async ValueTask<BlockStatus> FlushAsync(ReplicationTarget target)
+    {
+        if (!Accepts(target))
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        BlockStatus status = await disk.FlushAsync();
+        return status == BlockStatus.Ok
+            ? Accepts(target) ? status : BlockStatus.Shutdown
+            : ForwardFailed(ReplicationError.SecondaryDisk, status, $"a flush of the secondary disk: {status}");
+    }
+
+    internal ValueTask<BlockStatus> GetExtentsAsync(ReplicationTarget target, BlockRange range, IList<BlockExtent> extents, int maxExtents) =>
+        Accepts(target) ? disk.GetExtentsAsync(range, extents, maxExtents) : new(BlockStatus.Shutdown);
+
+    /// <summary>A first touch, a closed gate, or zeroes. Completes at once where all that it needs is at hand.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> WriteSlowAsync(
+        ReplicationTarget target, bool entered, bool zeroes, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        while (true)
+        {
+            if (!entered)
+            {
+                await gate.EnterAsync();
+            }
+
+            if (!Accepts(target))
+            {
+                gate.Exit();
+                return BlockStatus.Shutdown;
+            }
+
+            if (awaitsAnnouncement && !await TryForgetLineageAsync())
+            {
+                gate.Exit();
+                return ForwardFailed(
+                    ReplicationError.SecondaryDisk, BlockStatus.IoError, $"no write before the lineage is forgotten, which cannot be stored: {range}");
+            }
+
+            EpochBuffers current = buffers!;
+            BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(current, range) : BlockStatus.Ok;
+            if (copied == BlockStatus.Ok)
+            {
+                return await FinishWriteAsync(
+                    zeroes ? ZeroFallback.WriteZeroesAsync(disk, range, flags) : disk.WriteAsync(range.Offset, source, flags),
+                    range);
+            }
+
+            // The write does not happen.
+            gate.Exit();
+            if (isResyncTarget)
+            {
+                // Being filled comes before being able to go back. A sector that cannot be read is repaired by the write that waits here.
+                if (await TryGiveUpOlderAsync())
+                {
+                    entered = false;
+                    continue;
+                }
+
+                return ForwardFailed(
+                    ReplicationError.Backup, BlockStatus.NoSpace, $"the older content cannot be kept, nor given up: no room for {range}");
+            }
+
+            if (copied is not (BlockStatus.NoSpace or BlockStatus.Overflow))
+            {
+                // CopyBeforeWrite has reported the error.
+                Interlocked.CompareExchange(ref forwardFailure, errors.First, null);
+                return copied;
+            }
+
+            // A checkpoint would make room, but it comes after the writes that were sent before it, and so after this one.
+            if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryGiveUpViewAsync())
+            {
+                return ForwardFailed(
+                    ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({current.AllocatedBytes} bytes): no room for {range}");
+            }
+
+            entered = false;
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> FinishWriteAsync(ValueTask<BlockStatus> write, BlockRange range)
+    {
+        BlockStatus status = await write;
+        gate.Exit();
+        return status == BlockStatus.Ok ? status : WriteFailed(range, status);
+    }
+
+    private bool Accepts(ReplicationTarget target) => serving == Serving.Replicating && terms.IsCurrent(target.Term) && !target.IsClosed;
+
+    private bool NeedsCopy(BlockRange range) => HasView && !buffers!.Copied.IsAllSet(range);
+
+    private BlockStatus WriteFailed(BlockRange range, BlockStatus status) =>
+        ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");
+
+    private BlockStatus ForwardFailed(ReplicationError number, BlockStatus status, string message)
+    {
+        LatchedError error = new(number, status, message, time.GetUtcNow());
+        Interlocked.CompareExchange(ref forwardFailure, error, null);
+        ranOutOfSpace |= status == BlockStatus.NoSpace;
+        errors.Report(number, status, message);
+        return status;
+    }
+
+    /// <summary>The first forward of this epoch that was not applied: the epoch can no more be closed.</summary>
+    private LatchedError? ForwardFailure => Volatile.Read(ref forwardFailure);
+
+    private void ForgetForwardFailure() => Volatile.Write(ref forwardFailure, null);
+
+    private bool DetachesWhenFull => policy.OnFull == BufferFullPolicy.Detach;
+}
+
+/// <summary>
+/// The secondary disk as one primary of one term writes to it: at once, after the old content of each grain was saved. Refuses with
+/// Shutdown before Start, once a higher term was seen, and once promoted. Disposing it ends this access, not the replica.
+/// </summary>
+public sealed class ReplicationTarget : IBlockDevice
+{
+    private readonly SecondaryReplica replica;
+    private readonly IBlockDevice disk;
+    private volatile bool isClosed;
+
+    internal ReplicationTarget(SecondaryReplica replica, IBlockDevice disk, Term term)
+    {
+        this.replica = replica;
+        this.disk = disk;
+        Term = term;
+    }
+
+    public Term Term { get; }
+
+    public long LengthBytes => disk.LengthBytes;
+
+    public DeviceCapabilities Capabilities => disk.Capabilities;
+
+    /// <summary>Why the last checkpoint of this target failed, for people; null where none did.</summary>
+    public string? CheckpointFailure { get; private set; }
+
+    internal bool IsClosed => isClosed;
+
+    /// <summary>The checkpoint in the order of this connection's requests (<see cref="IReplicationLink.CarriesCheckpoints"/>): every
+    /// write called before it belongs to the epoch that it closes.</summary>
+    public async ValueTask<BlockStatus> CheckpointAsync()
+    {
+        try
+        {
+            await replica.CheckpointAsync(Term);
+            CheckpointFailure = null;
+            return BlockStatus.Ok;
+        }
+        catch (ReplicationException e)
+        {
+            CheckpointFailure = e.Message;
+            return e.Fault is ReplicationFault.StaleTerm or ReplicationFault.Superseded ? BlockStatus.Shutdown : BlockStatus.IoError;
+        }
+    }
+
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        replica.ReadAsync(this, offsetBytes, destination);
+
+    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        replica.WriteAsync(this, offsetBytes, source, flags);
+
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        replica.WriteZeroesAsync(this, range, flags);
+
+    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
+        replica.GetExtentsAsync(this, range, extents, maxExtents);
+
+    /// <summary>As zeroes: a primary of ours never sends it, and any other must find both replicas equal all the same.</summary>
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
+    {
+        BlockStatus refused = this.CheckDiscard(range.Offset, range.Length);
+        return refused != BlockStatus.Ok || !Capabilities.CanZeroFast
+            ? new(refused)
+            : WriteZeroesAsync(range, flags | RequestFlags.MayUnmap);
+    }
+
+    public ValueTask<BlockStatus> FlushAsync() => replica.FlushAsync(this);
+
+    public ValueTask DisposeAsync()
+    {
+        isClosed = true;
+        return ValueTask.CompletedTask;
+    }
+}
