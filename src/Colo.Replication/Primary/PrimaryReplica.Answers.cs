@@ -120,13 +120,13 @@ public sealed partial class PrimaryReplica
     {
         if (failed.Kind != RequestKind.Flush)
         {
-            repair.Mark(failed.Range);
+            RepairFailedWrite(failed.Range);
         }
 
         // A full disk has lost nothing.
         foreach (int extent in failed.Local == BlockStatus.NoSpace ? [] : lineage?.Activity.HotOrCooling() ?? [])
         {
-            repair.Mark(ActivityLog.RangeOf(extent, LengthBytes));
+            RepairFailedWrite(ActivityLog.RangeOf(extent, LengthBytes));
         }
     }
 
@@ -145,7 +145,7 @@ public sealed partial class PrimaryReplica
             if (outOfSync.LocalFailed?.IsAnySet(piece) == true || await local.ReadAsync(offset, buffer.Memory) != BlockStatus.Ok)
             {
                 // Only the secondary can have it.
-                repair.Mark(piece);
+                RepairFailedWrite(piece);
                 continue;
             }
 

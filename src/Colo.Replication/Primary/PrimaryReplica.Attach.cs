@@ -186,7 +186,7 @@ public sealed partial class PrimaryReplica
             if (added.Mode != AttachMode.None)
             {
                 // Before the switch: it releases reads that settle their range through this very copy.
-                Volatile.Write(ref resync, new ResyncCopy(added, quorum, gate, inFlight, repair, errors, lineage, options, resyncLimit, time, observer));
+                Volatile.Write(ref resync, new ResyncCopy(this, added));
             }
 
             if (!serve.TryChange([ServeState.Alone, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))

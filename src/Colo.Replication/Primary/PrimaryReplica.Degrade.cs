@@ -128,7 +128,7 @@ public sealed partial class PrimaryReplica
         serve.ReleaseReads();
 
         await BeginMapAsync(mayHaveLostWrites);
-        await repair.EndWritesAsync();
+        await DrainWriteBacksAsync();
         outOfSync.Forget();
         serve.TryChange([ServeState.Suspended], ServeState.Alone, reason);
     }

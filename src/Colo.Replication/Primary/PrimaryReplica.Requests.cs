@@ -50,7 +50,7 @@ public sealed partial class PrimaryReplica
         switch (serve.State)
         {
             case ServeState.Replicating when inFlight.TryAcquire(new(offsetBytes, source.Length), out RangeLock.Held held):
-                if (tracking is null || (tracking.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
+                if (lineage is null || (lineage.Activity.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
                 {
                     return quorum.Write(guest, held, offsetBytes, source, flags);
                 }
@@ -126,16 +126,16 @@ public sealed partial class PrimaryReplica
     private bool CanZeroFast => local.Capabilities.CanZeroFast && quorum.Remote is null or { Capabilities.CanZeroFast: true };
 
     private ValueTask<BlockStatus> ZeroAsync(GuestConnection guest, BlockRange range, RequestFlags flags) =>
-        tracking is null || range.Length <= WriteTracking.MaxRequestBytes
+        lineage is null || range.Length <= MaxTrackedBytes
             ? WriteSlowlyAsync(guest, RequestKind.Zero, range, default, flags)
             : ZeroPiecesAsync(guest, range, flags);
 
     private async ValueTask<BlockStatus> ZeroPiecesAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
     {
         BlockStatus status = BlockStatus.Ok;
-        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += WriteTracking.MaxRequestBytes)
+        for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
         {
-            BlockRange piece = BlockRange.FromTo(at, Math.Min(at + WriteTracking.MaxRequestBytes, range.End));
+            BlockRange piece = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
             status = await WriteSlowlyAsync(guest, RequestKind.Zero, piece, default, flags);
         }
 
@@ -215,7 +215,7 @@ public sealed partial class PrimaryReplica
                 return localStatus;
             }
 
-            repair.MarkUnreadable(new(offsetBytes, destination.Length));
+            RepairFailedRead(new(offsetBytes, destination.Length));
             return BlockStatus.Ok;
         }
         finally
@@ -291,7 +291,7 @@ public sealed partial class PrimaryReplica
                     return await quorum.Flush(guest);
                 case ServeState.Replicating:
                     RangeLock.Held held = await inFlight.AcquireAsync(range);
-                    bool isHot = tracking is null || tracking.TryTouch(range);
+                    bool isHot = TryTouch(range);
                     if (isHot && serve.State == ServeState.Replicating && !guest.HasEnded)
                     {
                         return await (kind == RequestKind.Write
@@ -301,7 +301,7 @@ public sealed partial class PrimaryReplica
 
                     held.Dispose();
                     gate.Exit();
-                    if (!isHot && await tracking!.ActivateAsync(range) is var noted && noted != BlockStatus.Ok)
+                    if (!isHot && await ActivateAsync(range) is var noted && noted != BlockStatus.Ok)
                     {
                         return noted;
                     }
@@ -321,7 +321,7 @@ public sealed partial class PrimaryReplica
     {
         outOfSync.HasWrittenAlone = true;
         BlockRange range = new(offsetBytes, source.Length);
-        return tracking is null || tracking.TryMark(range)
+        return TryMarkDirty(range)
             ? FinishAlone(local.WriteAsync(offsetBytes, source, flags))
             : MarkThenWriteAsync(range, source, flags);
     }
@@ -329,7 +329,7 @@ public sealed partial class PrimaryReplica
     private ValueTask<BlockStatus> ZeroAloneAsync(BlockRange range, RequestFlags flags)
     {
         outOfSync.HasWrittenAlone = true;
-        return tracking is null || tracking.TryMark(range)
+        return TryMarkDirty(range)
             ? FinishAlone(ZeroFallback.WriteZeroesAsync(local, range, flags))
             : MarkThenZeroAsync(range, flags);
     }
@@ -338,13 +338,13 @@ public sealed partial class PrimaryReplica
 
     private async ValueTask<BlockStatus> MarkThenWriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        BlockStatus marked = await tracking!.MarkAsync(range);
+        BlockStatus marked = await MarkDirtyAsync(range);
         return await FinishAlone(marked == BlockStatus.Ok ? local.WriteAsync(range.Offset, source, flags) : new(marked));
     }
 
     private async ValueTask<BlockStatus> MarkThenZeroAsync(BlockRange range, RequestFlags flags)
     {
-        BlockStatus marked = await tracking!.MarkAsync(range);
+        BlockStatus marked = await MarkDirtyAsync(range);
         return await FinishAlone(marked == BlockStatus.Ok ? ZeroFallback.WriteZeroesAsync(local, range, flags) : new(marked));
     }
 

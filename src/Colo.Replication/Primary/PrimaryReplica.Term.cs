@@ -139,18 +139,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Somebody has shown a newer term: all held and later I/O is refused from here on.</summary>
-    public async ValueTask FenceAsync(Term newer)
-    {
-        if (newer <= Term)
-        {
-            throw new StaleTermException(newer, Term);
-        }
-
-        await terms.AcceptAsync(newer);
-        Fence($"{newer} was shown to this node");
-    }
-
     /// <summary>Only the control plane names a secondary. A call that is late must not bring back one that was replaced.</summary>
     /// <exception cref="ReplicationException">The term is over, or the record does not name this secondary.</exception>
     private async Task RequireNamedAsync(string secondaryNode, CancellationToken token) =>

@@ -250,7 +250,7 @@ public sealed partial class PrimaryReplica
                     break;
                 case (_, BlockStatus.Ok):
                     ReportOnce(run, grain, own);
-                    repair.MarkUnreadable(grain);
+                    RepairFailedRead(grain);
                     run.RepairedBytes += grain.Length;
                     break;
                 default:

@@ -11,9 +11,9 @@ namespace Colo.Replication;
 /// One class, one concern a file: Requests (the way of a read and a write), Answers (when the guest is told), Term, Attach, Degrade (a secondary is lost),
 /// Resync, Checkpoint, Verify. This file has the public surface and what all of them share.
 /// </remarks>
-public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
+public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner
 {
-        internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
+    internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
 
     internal const string OlderCopy =
         "this is an older copy: it never had the data that was last in sync on both nodes. Was another pool mounted here meanwhile, or a backup put back? "
@@ -24,7 +24,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
     private readonly IReplicationObserver observer;
     private readonly IBlockDevice local;
     private readonly ReplicaLineage? lineage;
-    private readonly WriteTracking? tracking;
 
     /// <summary>Every write and flush is in it from its beginning to its answer. Held while the secondary comes, and for a checkpoint.</summary>
     private readonly RequestGate gate = new();
@@ -40,7 +39,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
     private readonly Quorum quorum;
-    private readonly ReadRepair repair;
     private readonly ResyncLimit resyncLimit;
     private readonly GuestConnection own;
 
@@ -60,14 +58,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
         own = new GuestConnection(this, serve);
         quorum = new Quorum(local, this, time);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
-        repair = new ReadRepair(quorum, serve, outOfSync, gate, inFlight, time, tasks);
         resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
-        tracking = lineage is null
-            ? null
-            : new WriteTracking(options.ForwardTimeout, lineage, quorum, inFlight, outOfSync, serve, errors, time)
-            {
-                FlushFailed = (reason, status) => ForwardFailed(reason, status, isFlush: true),
-            };
 
         // Whoever never asks for Confirmed must not be told of it by the finalizer.
         _ = confirmed.Task.ContinueWith(
@@ -119,9 +110,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
 
     /// <summary>Bytes that the secondary misses, as far as a map is kept.</summary>
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
-
-    /// <summary>Writes were acknowledged without a secondary since this replica was opened: it is not equal any more.</summary>
-    public bool HasWrittenAlone => outOfSync.HasWrittenAlone;
 
     /// <summary>False while only the secondary has some content, because the local disk failed to write or to read it.</summary>
     public bool HasAllContent => outOfSync.ToRepair is not { CountSet: > 0 };
@@ -228,9 +216,9 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner
         watchdog = time.CreateTimer(_ => LookForUnanswered(), null, options.ForwardTimeout / 4, options.ForwardTimeout / 4);
         tasks.Own(Task.Run(BeginTermAsync));
         tasks.Own(WatchRecordAsync(tasks.Closing));
-        if (tracking is not null)
+        if (lineage is not null)
         {
-            tasks.Own(tracking.CoolAsync(tasks.Closing));
+            tasks.Own(CoolAndFlushPeriodicallyAsync(tasks.Closing));
         }
     }
 }

@@ -26,7 +26,7 @@ public sealed class QuorumRequestTests
                     request.Begin(guest: null!, RequestKind.Write, new(0, 512), RequestFlags.None, default, timestamp: 1);
                     request.Forward(remote[i].Task);
                     // As in the product, the caller goes on inside the later of the two answers.
-                    BlockStatus status = await request.Run(local[i].Task, owner).ConfigureAwait(false);
+                    BlockStatus status = await request.Run(local[i].Task).ConfigureAwait(false);
                     (local[i].IsGiven && remote[i].IsGiven).ShouldBeTrue("answered before a child was");
                     owner.Judged.ShouldBe(i + 1);
                     status.ShouldBe(Requests[i].Local != BlockStatus.Ok ? Requests[i].Local : Requests[i].Remote);

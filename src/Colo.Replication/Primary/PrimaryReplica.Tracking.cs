@@ -6,18 +6,10 @@ namespace Colo.Replication;
 /// What a primary notes of a write before it happens: its extents are hot, and while it is alone its grains are marked. Both are a look
 /// into memory for a write to where writes went before; the rest waits here.
 /// </summary>
-internal sealed class WriteTracking(
-    TimeSpan forwardTimeout,
-    ReplicaLineage lineage,
-    Quorum quorum,
-    RangeLock inFlight,
-    OutOfSyncRegions outOfSyncRegions,
-    PrimaryState serve,
-    ErrorLatch errors,
-    TimeProvider time) : IActivityOwner
+public sealed partial class PrimaryReplica
 {
     /// <summary>A larger request (of zeroes) goes in pieces of it: each must fit into the log beside all others.</summary>
-    public const long MaxRequestBytes = 64L * ActivityLog.ExtentBytes;
+    private const long MaxTrackedBytes = 64L * ActivityLog.ExtentBytes;
 
     /// <summary>An extent that nobody wrote to for so long, or up to twice as long, becomes cold.</summary>
     private static readonly TimeSpan CoolEvery = TimeSpan.FromSeconds(10);
@@ -25,23 +17,21 @@ internal sealed class WriteTracking(
     /// <summary>Until writes in flight end and make room, where every extent has some.</summary>
     private static readonly TimeSpan RoomRetry = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Called with reason and status when the secondary could not be flushed.</summary>
-    public Action<string, BlockStatus>? FlushFailed { get; set; }
-
     /// <summary>With the range in flight. False: let go of it, and <see cref="ActivateAsync"/> first.</summary>
-    public bool TryTouch(BlockRange range) => lineage.Activity.TryTouch(range);
+    private bool TryTouch(BlockRange range) => lineage is null || lineage.Activity.TryTouch(range);
 
     /// <summary>Alone: false where it has to wait (<see cref="MarkAsync"/>). Marked first: an extent that is still hot after that is not
     /// made cold without the mark.</summary>
-    public bool TryMark(BlockRange range) => !lineage.IsTracking || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
+    private bool TryMarkDirty(BlockRange range) =>
+        lineage is not { IsTracking: true } || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
 
-    public async ValueTask<BlockStatus> MarkAsync(BlockRange range)
+    private async ValueTask<BlockStatus> MarkDirtyAsync(BlockRange range)
     {
-        while (lineage.IsTracking)
+        while (lineage!.IsTracking)
         {
             if (!lineage.TryMark(range))
             {
-                return Failed(range, "its mark cannot be stored");
+                return TrackingFailed(range, "its mark cannot be stored");
             }
 
             if (lineage.Activity.TryTouch(range))
@@ -60,11 +50,11 @@ internal sealed class WriteTracking(
     }
 
     /// <summary>Makes the extents hot, or has waited for room: look again.</summary>
-    public async ValueTask<BlockStatus> ActivateAsync(BlockRange range)
+    private async ValueTask<BlockStatus> ActivateAsync(BlockRange range)
     {
         try
         {
-            if (!await lineage.Activity.ActivateAsync(range, this))
+            if (!await lineage!.Activity.ActivateAsync(range, this))
             {
                 await Task.Delay(RoomRetry, time);
             }
@@ -73,15 +63,15 @@ internal sealed class WriteTracking(
         }
         catch (IOException e)
         {
-            return Failed(range, e.Message);
+            return TrackingFailed(range, e.Message);
         }
     }
 
-    public async ValueTask<IReadOnlyCollection<int>> SettleAsync(IReadOnlyCollection<int> extents)
+    async ValueTask<IReadOnlyCollection<int>> IActivityOwner.SettleAsync(IReadOnlyCollection<int> extents)
     {
         switch (serve.State)
         {
-            case ServeState.Alone when lineage.IsTracking:
+            case ServeState.Alone when lineage!.IsTracking:
                 await lineage.SyncMarksAsync();
                 return extents;
             case ServeState.Replicating when quorum.Remote is { } remote:
@@ -92,7 +82,7 @@ internal sealed class WriteTracking(
     }
 
     /// <summary>Idle extents become cold, until the token ends it.</summary>
-    public async Task CoolAsync(CancellationToken token)
+    private async Task CoolAndFlushPeriodicallyAsync(CancellationToken token)
     {
         using PeriodicTimer timer = new(CoolEvery, time);
         try
@@ -101,7 +91,7 @@ internal sealed class WriteTracking(
             {
                 try
                 {
-                    await lineage.Activity.CoolAsync(this);
+                    await lineage!.Activity.CoolAsync(this);
                 }
                 catch (IOException)
                 {
@@ -109,7 +99,7 @@ internal sealed class WriteTracking(
                 }
 
                 // Linux says only in a flush that it could not bring earlier writes to a disk. A guest may never send one.
-                if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && quorum.Remote is { } remote)
+                if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && quorum.Remote is { } remote)
                 {
                     await FlushBothAsync(remote);
                 }
@@ -126,7 +116,7 @@ internal sealed class WriteTracking(
     {
         List<BlockRange> held = [];
         inFlight.CopyTo(held);
-        held.AddRange(outOfSyncRegions.LocalFailed?.SetRanges() ?? []);
+        held.AddRange(outOfSync.LocalFailed?.SetRanges() ?? []);
         HashSet<int> idle = [.. extents];
         foreach (BlockRange range in held.Where(range => !range.IsEmpty))
         {
@@ -147,23 +137,23 @@ internal sealed class WriteTracking(
     /// <summary>If the secondary fails, it is given up. If the local disk fails, its replica is out of service from then on.</summary>
     private async ValueTask<bool> FlushBothAsync(IReplicationLink remote)
     {
-        Task<BlockStatus> there = FlushAsync(remote);
-        BlockStatus here = await quorum.LocalCalls.WaitAsync(quorum.Local.FlushAsync());
+        Task<BlockStatus> there = FlushSecondaryAsync(remote);
+        BlockStatus here = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
         BlockStatus answered = await there;
         if (answered != BlockStatus.Ok)
         {
-            FlushFailed?.Invoke($"a regular flush was answered {answered}", answered);
+            ForwardFailed($"a regular flush was answered {answered}", answered, isFlush: true);
         }
 
         return here == BlockStatus.Ok && answered == BlockStatus.Ok;
     }
 
     /// <summary>Bounded here: the watchdog knows only the guest's forwards, and these may be waiting for this very flush.</summary>
-    private async Task<BlockStatus> FlushAsync(IReplicationLink remote)
+    private async Task<BlockStatus> FlushSecondaryAsync(IReplicationLink remote)
     {
         try
         {
-            return await remote.FlushAsync().AsTask().WaitAsync(forwardTimeout, time);
+            return await remote.FlushAsync().AsTask().WaitAsync(options.ForwardTimeout, time);
         }
         catch (TimeoutException)
         {
@@ -171,7 +161,7 @@ internal sealed class WriteTracking(
         }
     }
 
-    private BlockStatus Failed(BlockRange range, string why)
+    private BlockStatus TrackingFailed(BlockRange range, string why)
     {
         errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"a write at {range} cannot be noted before it happens: {why}");
         return BlockStatus.IoError;

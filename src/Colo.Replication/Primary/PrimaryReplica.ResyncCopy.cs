@@ -1,0 +1,446 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Copies what differs to an attached secondary, in disk order, while the guest writes. One pass is enough: guest writes are forwarded
+/// as well, and the copier takes each chunk's in-flight range, so that of an overlapping pair the secondary gets the newer last.
+/// </summary>
+public sealed partial class PrimaryReplica
+{
+    private sealed class ResyncCopy
+    {
+        /// <summary>Chunks on their way at once: one is read while another travels and a third is written.</summary>
+        private const int Workers = 4;
+
+        /// <summary>A chunk in more pieces than this is sent whole: small requests cost more than the zeroes between them.</summary>
+        private const int MaxPieces = 16;
+
+        /// <summary>Not worth a question for its holes: the question costs more than the zeroes.</summary>
+        private const int SmallBytes = 64 << 10;
+
+        /// <summary>A chunk with an unreadable sector is copied in pieces of this size, so that only one piece is taken from the secondary.</summary>
+        private const int GrainBytes = 4096;
+
+        /// <summary>Between two attempts to read the same sector: doubles from the first to the last. A drive may try for seconds before it gives up, and
+        /// serves nobody else meanwhile.</summary>
+        private static readonly TimeSpan FirstReadPause = TimeSpan.FromSeconds(1);
+        private static readonly TimeSpan LongestReadPause = TimeSpan.FromSeconds(30);
+
+        private readonly PrimaryReplica primary;
+        private readonly Attachment attachment;
+        private readonly DirtyBitmap toCopy;
+        private readonly IBlockDevice local;
+        private readonly ReplicaLineage? lineage;
+        private readonly bool mayMissWrites;
+        private readonly ResyncPace pace;
+        private readonly long totalBytes;
+        private readonly PrimaryReplicaOptions options;
+        private readonly TimeProvider time;
+        private readonly Lock counting = new();
+        private readonly List<long> unanswered = [];
+        private readonly long startedAt;
+        private readonly DateTimeOffset started;
+        private long nextOffset;
+        private long doneBytes;
+        private long zeroBytes;
+        private long unpacedBytes;
+        private List<BlockRange> copied = [];
+        private long copiedBytes;
+        private string? failure;
+        private string? unreadable;
+
+        public ResyncCopy(PrimaryReplica primary, Attachment attachment)
+        {
+            (this.primary, this.attachment) = (primary, attachment);
+            (local, options, time) = (primary.local, primary.options, primary.time);
+            lineage = attachment.Mode == AttachMode.Recopy ? null : primary.lineage;
+            mayMissWrites = primary.lineage is { Record.MayMissWrites: true };
+            toCopy = attachment.ToCopy ?? throw new ArgumentException("nothing is to be copied", nameof(attachment));
+            totalBytes = toCopy.SetBytes;
+            pace = new ResyncPace(() => primary.quorum.Requests, primary.resyncLimit, time);
+            startedAt = time.GetTimestamp();
+            started = time.GetUtcNow();
+            Progress = Measure(ResyncState.Copying);
+        }
+
+        public ResyncProgress Progress { get; private set; }
+
+        /// <summary>The secondary's answer that ended the copy.</summary>
+        public BlockStatus FailedStatus { get; private set; }
+
+        /// <summary>The secondary could not be flushed.</summary>
+        public bool HasFailedFlush { get; private set; }
+
+        /// <summary>How long the secondary has not answered the oldest write of the copy. Writes of the guest to the same range wait for it.</summary>
+        public TimeSpan UnansweredFor()
+        {
+            lock (counting)
+            {
+                return unanswered.Count == 0 ? TimeSpan.Zero : time.GetElapsedTime(unanswered.Min());
+            }
+        }
+
+        /// <summary>Copies all; true where every chunk was answered Ok. Durable only after a flush of both.</summary>
+        public async Task<bool> CopyAllAsync()
+        {
+            Publish(ResyncState.Copying);
+            Task[] workers = new Task[Workers];
+            for (int i = 0; i < Workers; i++)
+            {
+                workers[i] = CopyChunksAsync();
+            }
+
+            await Task.WhenAll(workers);
+            return failure is null && !attachment.Stopped.IsCancellationRequested;
+        }
+
+        public void End(bool completed, string? reason = null)
+        {
+            lock (counting)
+            {
+                failure = completed ? null : failure ?? reason ?? "the secondary was detached";
+
+                // What a read had made equal ahead of its turn is not copied again.
+                doneBytes = completed && attachment.Mode == AttachMode.Recopy ? totalBytes : doneBytes;
+            }
+
+            Publish(completed ? ResyncState.Completed : ResyncState.Interrupted);
+        }
+
+        /// <summary>Makes one range equal on both sides, under its in-flight lock.</summary>
+        public async ValueTask<bool> CopyAsync(BlockRange range)
+        {
+            await primary.gate.EnterAsync();
+            try
+            {
+                using RangeLock.Held held = await primary.inFlight.AcquireAsync(range);
+                if (attachment.Stopped.IsCancellationRequested
+                    || !await (attachment.Mode == AttachMode.Recopy ? FetchAsync(range) : CopyPiecesAsync(range)))
+                {
+                    return false;
+                }
+
+                attachment.Unsure?.Clear(range);
+                return true;
+            }
+            finally
+            {
+                primary.gate.Exit();
+            }
+        }
+
+        private async Task CopyChunksAsync()
+        {
+            while (failure is null && TakeChunk(out BlockRange chunk))
+            {
+                long began = time.GetTimestamp();
+                for (TimeSpan pause = FirstReadPause; !await CopyAsync(chunk); pause = Longer(pause))
+                {
+                    if (failure is not null || attachment.Stopped.IsCancellationRequested)
+                    {
+                        return;
+                    }
+
+                    // The primary's disk cannot read it, and nobody else has it. The secondary stays attached: it gets everything else, and a write of the
+                    // guest to this sector makes it readable.
+                    Publish(ResyncState.Copying);
+                    await Task.Delay(pause, time, attachment.Stopped);
+                }
+
+                lock (counting)
+                {
+                    doneBytes += chunk.Length;
+                    unreadable = null;
+                }
+
+                Publish(ResyncState.Copying);
+                await SettleAsync(chunk);
+                await pace.KeepAsync(Interlocked.Exchange(ref unpacedBytes, 0), time.GetElapsedTime(began), attachment.Stopped);
+            }
+        }
+
+        /// <summary>Clears what was copied, a lot at a time, after the secondary has answered a flush that began behind it.</summary>
+        private async ValueTask SettleAsync(BlockRange chunk)
+        {
+            if (lineage is null)
+            {
+                return;
+            }
+
+            List<BlockRange> lot;
+            lock (counting)
+            {
+                copied.Add(chunk);
+                copiedBytes += chunk.Length;
+                if (copiedBytes < options.ResyncSettleBytes)
+                {
+                    return;
+                }
+
+                (lot, copied, copiedBytes) = (copied, [], 0);
+            }
+
+            BlockStatus flushed = await attachment.Link.FlushAsync();
+            if (flushed == BlockStatus.Ok)
+            {
+                lineage.Copied(attachment.Number, lot);
+            }
+            else
+            {
+                HasFailedFlush = true;
+                Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
+            }
+        }
+
+        private bool TakeChunk(out BlockRange chunk)
+        {
+            lock (counting)
+            {
+                if (!toCopy.TryFindSet(nextOffset, out chunk, options.ResyncChunkBytes))
+                {
+                    return false;
+                }
+
+                nextOffset = chunk.End;
+                return !attachment.Stopped.IsCancellationRequested;
+            }
+        }
+
+        /// <summary>
+        /// Copies from the secondary. After a crash of the primary the secondary has every acknowledged write. The primary's disk may have lost some
+        /// with its machine.
+        /// </summary>
+        private async ValueTask<bool> FetchAsync(BlockRange range)
+        {
+            for (long offset = range.Offset; offset < range.End; offset += options.ResyncChunkBytes)
+            {
+                if (!await FetchPieceAsync(BlockRange.FromTo(offset, Math.Min(offset + options.ResyncChunkBytes, range.End))))
+                {
+                    return false;
+                }
+            }
+
+            return true;
+        }
+
+        private async ValueTask<bool> FetchPieceAsync(BlockRange piece)
+        {
+            int length = (int)piece.Length;
+            BlockStatus read;
+            using (PooledBuffer both = await BufferPool.Shared.RentAsync(2 * length, CancellationToken.None))
+            {
+                (Memory<byte> theirs, Memory<byte> ours) = (both.Memory[..length], both.Memory[length..]);
+                read = await AnswerAsync(attachment.Link.ReadAsync(piece.Offset, theirs));
+                if (read == BlockStatus.Ok)
+                {
+                    Interlocked.Add(ref unpacedBytes, length);
+                    bool isEqual = await local.ReadAsync(piece.Offset, ours) == BlockStatus.Ok && ours.Span.SequenceEqual(theirs.Span);
+                    if (!isEqual && !await primary.WriteBackAsync(piece.Offset, theirs))
+                    {
+                        primary.RepairFailedWrite(piece);
+                    }
+
+                    return true;
+                }
+            }
+
+            if (read != BlockStatus.IoError || mayMissWrites)
+            {
+                return Fail(read, $"reading {piece} of the secondary disk: {read}");
+            }
+
+            // The secondary has an unreadable sector. This disk has every acknowledged write too, and writing the sector again repairs it.
+            return length > GrainBytes ? await FetchGrainsAsync(piece) : await CopyPieceAsync(new(piece, ExtentKind.Data));
+        }
+
+        private async ValueTask<bool> FetchGrainsAsync(BlockRange range)
+        {
+            for (long offset = range.Offset; offset < range.End; offset += GrainBytes)
+            {
+                if (!await FetchPieceAsync(BlockRange.FromTo(offset, Math.Min(offset + GrainBytes, range.End))))
+                {
+                    return false;
+                }
+            }
+
+            return true;
+        }
+
+        private async ValueTask<bool> CopyPiecesAsync(BlockRange range)
+        {
+            if (range.Length <= SmallBytes)
+            {
+                return await CopyPieceAsync(new(range, ExtentKind.Data));
+            }
+
+            List<BlockExtent> pieces = [];
+            BlockStatus status = await local.GetExtentsAsync(range, pieces, MaxPieces + 1);
+            if (status != BlockStatus.Ok || pieces.Count > MaxPieces)
+            {
+                pieces = [new(range, ExtentKind.Data)];
+            }
+
+            long from = range.Offset;
+            foreach (BlockExtent piece in pieces)
+            {
+                if (!await CopyPieceAsync(piece))
+                {
+                    return false;
+                }
+
+                from = piece.Range.End;
+            }
+
+            // A device may tell of a prefix only.
+            BlockRange rest = BlockRange.FromTo(from, range.End);
+            return rest.IsEmpty || await CopyPieceAsync(new(rest, ExtentKind.Data));
+        }
+
+        private async ValueTask<bool> CopyPieceAsync(BlockExtent piece)
+        {
+            if ((piece.Kind & ExtentKind.Zero) != 0)
+            {
+                return await SendZeroesAsync(piece.Range);
+            }
+
+            for (long offset = piece.Range.Offset; offset < piece.Range.End; offset += options.ResyncChunkBytes)
+            {
+                int length = (int)Math.Min(options.ResyncChunkBytes, piece.Range.End - offset);
+                using PooledBuffer buffer = await BufferPool.Shared.RentAsync(length, CancellationToken.None);
+                BlockStatus read = await local.ReadAsync(offset, buffer.Memory);
+                if (read != BlockStatus.Ok && attachment.Mode == AttachMode.Recopy)
+                {
+                    // Neither disk can read this sector. The guest's reads of it fail, until it is written.
+                    continue;
+                }
+
+                if (read != BlockStatus.Ok)
+                {
+                    if (length <= GrainBytes)
+                    {
+                        return CannotRead(new(offset, length), read);
+                    }
+
+                    if (!await CopyGrainsAsync(new(offset, length)))
+                    {
+                        return false;
+                    }
+
+                    continue;
+                }
+
+                if (buffer.Span.IsAllZero())
+                {
+                    if (!await SendZeroesAsync(new(offset, length)))
+                    {
+                        return false;
+                    }
+
+                    continue;
+                }
+
+                BlockStatus sent = await AnswerAsync(attachment.Link.WriteAsync(offset, buffer.Memory));
+                if (sent != BlockStatus.Ok)
+                {
+                    return Fail(sent, $"copying {length} bytes at {offset}: {sent}");
+                }
+
+                Interlocked.Add(ref unpacedBytes, length);
+            }
+
+            return true;
+        }
+
+        /// <summary>The only copy of the piece cannot be read now.</summary>
+        private bool CannotRead(BlockRange piece, BlockStatus read)
+        {
+            string message = $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no other copy has them";
+            primary.errors.Report(ReplicationError.PrimaryDisk, read, message);
+            lock (counting)
+            {
+                unreadable = $"{message}. To complete the second copy, write to this place in the guest (restore the file that it belongs to), or repair the disk";
+            }
+
+            return false;
+        }
+
+        private async ValueTask<bool> CopyGrainsAsync(BlockRange range)
+        {
+            for (long offset = range.Offset; offset < range.End; offset += GrainBytes)
+            {
+                if (!await CopyPieceAsync(new(BlockRange.FromTo(offset, Math.Min(offset + GrainBytes, range.End)), ExtentKind.Data)))
+                {
+                    return false;
+                }
+            }
+
+            return true;
+        }
+
+        private async ValueTask<bool> SendZeroesAsync(BlockRange range)
+        {
+            BlockStatus sent = await AnswerAsync(ZeroFallback.WriteZeroesAsync(attachment.Link, range, RequestFlags.MayUnmap));
+            if (sent != BlockStatus.Ok)
+            {
+                return Fail(sent, $"zeroing {range}: {sent}");
+            }
+
+            Interlocked.Add(ref zeroBytes, range.Length);
+            return true;
+        }
+
+        private async ValueTask<BlockStatus> AnswerAsync(ValueTask<BlockStatus> sent)
+        {
+            long sentAt = time.GetTimestamp();
+            lock (counting)
+            {
+                unanswered.Add(sentAt);
+            }
+
+            BlockStatus answer = await sent;
+            lock (counting)
+            {
+                unanswered.Remove(sentAt);
+            }
+
+            return answer;
+        }
+
+        private static TimeSpan Longer(TimeSpan pause) => pause + pause < LongestReadPause ? pause + pause : LongestReadPause;
+
+        private bool Fail(BlockStatus status, string reason)
+        {
+            lock (counting)
+            {
+                if (failure is null)
+                {
+                    (failure, FailedStatus) = (reason, status);
+                }
+            }
+
+            return false;
+        }
+
+        private void Publish(ResyncState state)
+        {
+            ResyncProgress progress;
+            lock (counting)
+            {
+                Progress = progress = Measure(state);
+            }
+
+            primary.observer.ResyncChanged(progress);
+        }
+
+        private ResyncProgress Measure(ResyncState state)
+        {
+            double seconds = time.GetElapsedTime(startedAt).TotalSeconds;
+            long speed = seconds > 0 ? (long)(doneBytes / seconds) : 0;
+            DateTimeOffset? finish = state != ResyncState.Copying || speed == 0
+                ? null
+                : time.GetUtcNow() + TimeSpan.FromSeconds((double)(totalBytes - doneBytes) / speed);
+            return new(state, attachment.Mode, doneBytes, totalBytes, Volatile.Read(ref zeroBytes), speed, started, finish, failure ?? unreadable);
+        }
+    }
+}
