@@ -1,4 +1,5 @@
 using Colo.Contracts;
+
 namespace Colo.Replication;
 
 /// <summary>
@@ -52,7 +53,7 @@ public interface IReplicationObserver
 }
 
 /// <summary>Does nothing; for whoever wants no news.</summary>
-public sealed class SilentObserver : IReplicationObserver
+public sealed class NullObserver : IReplicationObserver
 {
-    public static SilentObserver Instance { get; } = new();
+    public static NullObserver Instance { get; } = new();
 }

@@ -26,11 +26,11 @@ public sealed class ActivityLog
     private readonly ILineageStore store;
     private readonly byte[] hot;
     private readonly byte[] used;
-    private readonly SemaphoreSlim one = new(1);
+    private readonly SemaphoreSlim mutex = new(1);
     private readonly Lock gate = new();
     private SortedSet<int> wanted = [];
     private List<int> cooling = [];
-    private int hand;
+    private int clockHand;
 
     internal ActivityLog(ILineageStore store, long lengthBytes)
     {
@@ -85,21 +85,21 @@ public sealed class ActivityLog
             }
         }
 
-        await one.WaitAsync();
+        await mutex.WaitAsync();
         try
         {
             return TryTouch(range) || await ActivateWantedAsync(owner);
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     /// <summary>Makes cold what was not written to since the last call: an idle volume ends with an empty log.</summary>
     internal async ValueTask CoolAsync(IActivityOwner owner)
     {
-        await one.WaitAsync();
+        await mutex.WaitAsync();
         try
         {
             List<int> victims = [];
@@ -111,21 +111,21 @@ public sealed class ActivityLog
                 }
             }
 
-            if (victims.Count > 0 && await ChillAsync(victims, owner) is { Count: > 0 })
+            if (victims.Count > 0 && await EvictAsync(victims, owner) is { Count: > 0 })
             {
                 await store.WriteActivityAsync(Hot());
             }
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     /// <summary>Nothing is being written, and both replicas have all of it durably (or the map says what not).</summary>
     internal async ValueTask ClearAsync()
     {
-        await one.WaitAsync();
+        await mutex.WaitAsync();
         try
         {
             if (Count > 0)
@@ -140,7 +140,7 @@ public sealed class ActivityLog
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
@@ -190,7 +190,7 @@ public sealed class ActivityLog
 
         if (Count + added.Count > Capacity)
         {
-            await ChillAsync(PickVictims(Math.Max(VictimBatch, added.Count)), owner);
+            await EvictAsync(PickVictims(Math.Max(VictimBatch, added.Count)), owner);
             if (Count + added.Count > Capacity)
             {
                 return false;
@@ -216,10 +216,10 @@ public sealed class ActivityLog
         List<int> victims = [];
         for (int steps = 0; steps < 2 * hot.Length && victims.Count < count; steps++)
         {
-            hand = (hand + 1) % hot.Length;
-            if (hot[hand] != 0 && Interlocked.Exchange(ref used[hand], 0) == 0 && !victims.Contains(hand))
+            clockHand = (clockHand + 1) % hot.Length;
+            if (hot[clockHand] != 0 && Interlocked.Exchange(ref used[clockHand], 0) == 0 && !victims.Contains(clockHand))
             {
-                victims.Add(hand);
+                victims.Add(clockHand);
             }
         }
 
@@ -227,7 +227,7 @@ public sealed class ActivityLog
     }
 
     /// <summary>What became cold. The rest is as hot as it was; the log on disk still has all of them.</summary>
-    private async ValueTask<List<int>> ChillAsync(List<int> victims, IActivityOwner owner)
+    private async ValueTask<List<int>> EvictAsync(List<int> victims, IActivityOwner owner)
     {
         lock (gate)
         {

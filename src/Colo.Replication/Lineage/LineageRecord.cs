@@ -90,10 +90,10 @@ public sealed record LineageRecord
     }
 
     /// <summary>Takes over what the primary knows of the content that this copy has, or will have.</summary>
-    internal LineageRecord WithHistoryOf(LineageAnnouncement told)
+    internal LineageRecord WithHistoryOf(LineageAnnouncement announcement)
     {
-        LineageRecord next = (this with { Copies = told.Copies }).WithCopy(told.PrimaryNode, told.To);
-        return next with { History = next.Bounded([.. told.History.Union(History).Where(id => id != Current)]) };
+        LineageRecord next = (this with { Copies = announcement.Copies }).WithCopy(announcement.PrimaryNode, announcement.To);
+        return next with { History = next.Bounded([.. announcement.History.Union(History).Where(id => id != Current)]) };
     }
 
     internal LineageRecord WithCopy(string node, GenerationId content) =>

@@ -10,16 +10,16 @@ public sealed class ReplicaLineage
 {
     private readonly ILineageStore store;
     private readonly DirtyMapFile map;
-    private readonly Func<GenerationId> draw;
-    private readonly SemaphoreSlim one = new(1);
+    private readonly Func<GenerationId> newGeneration;
+    private readonly SemaphoreSlim mutex = new(1);
     private readonly string life;
     private LineageRecord record;
     private GenerationId recorded;
     private bool isTracking;
 
-    private ReplicaLineage(ILineageStore store, LineageRecord record, long lengthBytes, string life, Func<GenerationId> draw)
+    private ReplicaLineage(ILineageStore store, LineageRecord record, long lengthBytes, string life, Func<GenerationId> newGeneration)
     {
-        (this.store, this.record, this.life, this.draw) = (store, record, life, draw);
+        (this.store, this.record, this.life, this.newGeneration) = (store, record, life, newGeneration);
         LengthBytes = lengthBytes;
         recorded = record.Recorded;
         map = new DirtyMapFile(store, lengthBytes);
@@ -49,9 +49,9 @@ public sealed class ReplicaLineage
     /// <param name="life">Changes where answered writes of this copy may have been lost: with the machine, not with the process.</param>
     /// <param name="draw">Where generations come from; random where not given.</param>
     public static async ValueTask<ReplicaLineage> OpenAsync(
-        ILineageStore store, long lengthBytes, string life, Func<GenerationId>? draw = null)
+        ILineageStore store, long lengthBytes, string life, Func<GenerationId>? newGeneration = null)
     {
-        ReplicaLineage lineage = new(store, await store.ReadAsync(), lengthBytes, life, draw ?? GenerationId.New);
+        ReplicaLineage lineage = new(store, await store.ReadAsync(), lengthBytes, life, newGeneration ?? GenerationId.New);
         await lineage.Activity.LoadAsync();
         if (lineage.IsTracking)
         {
@@ -75,7 +75,7 @@ public sealed class ReplicaLineage
     });
 
     /// <summary>For a disk that holds parts of two moments: it counts as new, and any primary may fill it.</summary>
-    public ValueTask BeginAnewAsync() => ChangeAsync(async () =>
+    public ValueTask ResetAsync() => ChangeAsync(async () =>
     {
         await WriteAsync(LineageRecord.Empty with
         {
@@ -146,7 +146,7 @@ public sealed class ReplicaLineage
         if (term.Value > next.Term)
         {
             GenerationId former = next.Base.IsNone ? next.Current : next.Base;
-            next = next.Begin(draw()) with
+            next = next.Begin(newGeneration()) with
             {
                 Term = term.Value,
                 Base = former,
@@ -156,7 +156,7 @@ public sealed class ReplicaLineage
         }
         else if (next.Current.IsNone)
         {
-            next = next.Begin(draw()) with { Term = term.Value };
+            next = next.Begin(newGeneration()) with { Term = term.Value };
         }
 
         if (!next.Base.IsNone)
@@ -176,7 +176,7 @@ public sealed class ReplicaLineage
     /// </summary>
     /// <param name="inFlight">What may be on one side only.</param>
     /// <param name="peerMayHaveLostWrites">Its disk failed. The next attach copies what was not flushed there.</param>
-    internal ValueTask GoAloneAsync(IEnumerable<BlockRange> inFlight, bool peerMayHaveLostWrites) => ChangeAsync(async () =>
+    internal ValueTask DegradeAsync(IEnumerable<BlockRange> inFlight, bool peerMayHaveLostWrites) => ChangeAsync(async () =>
     {
         map.BeginAttachment();
         if (!record.Attached)
@@ -192,7 +192,7 @@ public sealed class ReplicaLineage
 
         MarkExtents(record.Suspects);
         await map.SyncAsync();
-        await WriteAsync(record.Begin(draw()) with
+        await WriteAsync(record.Begin(newGeneration()) with
         {
             Base = record.Base.IsNone ? record.Current : record.Base,
             Attached = false,
@@ -224,11 +224,11 @@ public sealed class ReplicaLineage
         }
 
         bool isNamed = !record.Base.IsNone && plan != AttachPlan.Full;
-        GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.Current : draw();
+        GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.Current : newGeneration();
         if (!record.Attached || !isNamed)
         {
             // A new generation: an old copy that is put back later has only the former one.
-            next = next.Begin(draw());
+            next = next.Begin(newGeneration());
         }
 
         if (!isNamed)
@@ -292,28 +292,28 @@ public sealed class ReplicaLineage
 
     /// <summary>Secondary: what its primary says that it is, or will be.</summary>
     /// <exception cref="ReplicationException">the primary's record is older than one that was shown before.</exception>
-    internal ValueTask AnnouncedAsync(LineageAnnouncement told) => ChangeAsync(async () =>
+    internal ValueTask AcceptAnnouncementAsync(LineageAnnouncement announcement) => ChangeAsync(async () =>
     {
-        if (record.HasSeenNewer(told.PrimaryNode, told.PrimaryCopy, told.PrimaryWrites))
+        if (record.HasSeenNewer(announcement.PrimaryNode, announcement.PrimaryCopy, announcement.PrimaryWrites))
         {
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of the primary on {told.PrimaryNode} is at write {told.PrimaryWrites}, and had been at {record.PeerWrites}: an old copy was put back");
+                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, and had been at {record.PeerWrites}: an old copy was put back");
         }
 
-        await WriteAsync(record.Begin(told.IsEqual ? told.To : told.From).WithHistoryOf(told) with
+        await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
         {
-            Term = told.Term.Value,
-            Target = told.IsEqual ? default : told.To,
+            Term = announcement.Term.Value,
+            Target = announcement.IsEqual ? default : announcement.To,
             Base = default,
             Attached = false,
             ServedAlone = false,
             MayMissWrites = false,
             Suspects = [],
             AtRisk = [],
-            PeerNode = told.PrimaryNode,
-            PeerWrites = told.PrimaryWrites,
-            PeerCopy = told.PrimaryCopy,
+            PeerNode = announcement.PrimaryNode,
+            PeerWrites = announcement.PrimaryWrites,
+            PeerCopy = announcement.PrimaryCopy,
             Life = life,
         });
         await EndMapAsync();
@@ -321,7 +321,7 @@ public sealed class ReplicaLineage
     });
 
     /// <summary>Secondary: the resync has ended, and everything is durable here.</summary>
-    internal ValueTask FilledAsync() => ChangeAsync(async () =>
+    internal ValueTask CompleteResyncAsync() => ChangeAsync(async () =>
     {
         if (!record.Target.IsNone)
         {
@@ -344,7 +344,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(record.Begin(draw()) with { Base = record.Base.IsNone ? record.Current : record.Base, Target = default });
+        await WriteAsync(record.Begin(newGeneration()) with { Base = record.Base.IsNone ? record.Current : record.Base, Target = default });
     });
 
     /// <summary>What this primary tells its secondary, after it was stored here.</summary>
@@ -369,7 +369,7 @@ public sealed class ReplicaLineage
 
     private async ValueTask WriteAsync(LineageRecord next)
     {
-        next = next with { Writes = record.Writes + 1, Recorded = recorded, Copy = record.Copy.IsNone ? draw() : record.Copy };
+        next = next with { Writes = record.Writes + 1, Recorded = recorded, Copy = record.Copy.IsNone ? newGeneration() : record.Copy };
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
         Volatile.Write(ref isTracking, !next.Base.IsNone);
@@ -385,27 +385,27 @@ public sealed class ReplicaLineage
 
     private async ValueTask ChangeAsync(Func<ValueTask> change)
     {
-        await one.WaitAsync();
+        await mutex.WaitAsync();
         try
         {
             await change();
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     private async ValueTask<T> ChangeAsync<T>(Func<ValueTask<T>> change)
     {
-        await one.WaitAsync();
+        await mutex.WaitAsync();
         try
         {
             return await change();
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 }

@@ -29,7 +29,7 @@ public enum AttachMode
 internal sealed class Attachment(IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage)
 {
     /// <summary>Grain of <see cref="Unsure"/>: small, because a guest's read waits for one of them.</summary>
-    private const int UnsureGrainBytes = 64 << 10;
+    private const int InDoubtGrainBytes = 64 << 10;
 
     private readonly CancellationTokenSource stop = new();
     private readonly DirtyBitmap? everything =
@@ -48,7 +48,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>What is to be copied. Bits of the lineage's own map are cleared by it alone, after the target's durable answer.</summary>
     public DirtyBitmap? ToCopy => Mode switch
     {
-        AttachMode.Recopy => Unsure,
+        AttachMode.Recopy => InDoubt,
         AttachMode.Full or AttachMode.Bitmap => lineage?.Dirty ?? everything,
         _ => null,
     };
@@ -57,8 +57,8 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     public bool IsReadable { get; set; } = decision.Mode is AttachMode.None or AttachMode.Recopy;
 
     /// <summary>Recopy: grains that may differ, because they were in flight at the crash.</summary>
-    public DirtyBitmap? Unsure { get; } =
-        decision.Mode == AttachMode.Recopy ? Of(decision.Unsure, lengthBytes) : null;
+    public DirtyBitmap? InDoubt { get; } =
+        decision.Mode == AttachMode.Recopy ? Of(decision.InDoubt, lengthBytes) : null;
 
     public long RolledBackBytes { get; } = decision.RolledBackBytes(lineage?.RolledBack ?? []);
 
@@ -71,7 +71,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <param name="lengthBytes">Of the device.</param>
     private static DirtyBitmap Of(IReadOnlyList<int>? extents, long lengthBytes)
     {
-        DirtyBitmap bitmap = new(lengthBytes, UnsureGrainBytes);
+        DirtyBitmap bitmap = new(lengthBytes, InDoubtGrainBytes);
         if (extents is null)
         {
             bitmap.SetAll();
@@ -91,7 +91,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 /// <param name="Plan">The same for the lineage.</param>
 /// <param name="Peer">What the secondary shows; null where it keeps no lineage.</param>
 /// <param name="Unsure">Recopy: what may differ; null: anything may.</param>
-internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageReport? Peer, IReadOnlyList<int>? Unsure = null)
+internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageReport? Peer, IReadOnlyList<int>? InDoubt = null)
 {
     /// <summary>Blocks that the secondary changed alone, as primary of an older term: what only it had is overwritten.</summary>
     /// <param name="givenUp">What a resync had copied from it, and the failover replaced by older content. The secondary's map does not have it any more.</param>

@@ -10,15 +10,15 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
 {
     private const int GrainBytes = 4096;
 
-    private DirtyBitmap? unsure;
+    private DirtyBitmap? inDoubt;
     private DirtyBitmap? localFailed;
     private DirtyBitmap? toRepair;
 
     /// <summary>What may differ from the secondary since a crash: until all of it was made equal, or the secondary is recorded as Stale.</summary>
-    public DirtyBitmap? Unsure
+    public DirtyBitmap? InDoubt
     {
-        get => Volatile.Read(ref unsure);
-        set => Volatile.Write(ref unsure, value);
+        get => Volatile.Read(ref inDoubt);
+        set => Volatile.Write(ref inDoubt, value);
     }
 
     /// <summary>What only the secondary holds, because the local disk neither took the write nor reads: until a write succeeds there. The guest reads
@@ -29,7 +29,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     public DirtyBitmap? ToRepair => Volatile.Read(ref toRepair);
 
     /// <summary>Writes were acknowledged without a secondary since this replica was opened: a full resync is needed.</summary>
-    public bool HasWrittenAlone { get; set; }
+    public bool HasWrittenDegraded { get; set; }
 
     public void MarkLocalFailed(BlockRange range)
     {
@@ -51,7 +51,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     {
         Volatile.Write(ref localFailed, null);
         Volatile.Write(ref toRepair, null);
-        Volatile.Write(ref unsure, null);
+        Volatile.Write(ref inDoubt, null);
     }
 
     private void Mark(ref DirtyBitmap? bitmap, BlockRange range)

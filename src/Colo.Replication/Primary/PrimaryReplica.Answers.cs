@@ -11,11 +11,11 @@ public sealed partial class PrimaryReplica
     private static readonly TimeSpan MaxAnswerAge = TimeSpan.FromMilliseconds(400);
 
     /// <summary>The secondary is asked by a small read. What it reads does not matter.</summary>
-    private const int QuestionBytes = 4096;
+    private const int ProbeBytes = 4096;
 
     private readonly Lock lateGate = new();
     private List<QuorumRequest> late = [];
-    private bool isAsking;
+    private bool isConfirming;
     private long confirmedAt;
 
     bool IQuorumOwner.TryAcknowledge(QuorumRequest request)
@@ -43,7 +43,7 @@ public sealed partial class PrimaryReplica
     /// A request that cannot be acknowledged at once. A disk that cannot zero gets zero bytes. If the secondary failed, the primary gives it up. If the local disk
     /// failed, the guest reads from the secondary from now on. A late answer is checked.
     /// </summary>
-    void IQuorumOwner.Judge(QuorumRequest request)
+    void IQuorumOwner.HandleFailedOrLate(QuorumRequest request)
     {
         if (request.Kind == RequestKind.Zero
             && (request.Local == BlockStatus.NotSupported || request.Remote == BlockStatus.NotSupported)
@@ -68,11 +68,11 @@ public sealed partial class PrimaryReplica
             {
                 if (Attached is { IsReadable: true })
                 {
-                    DistrustLocalDisk(request);
+                    RepairRecentWrites(request);
                 }
                 else if (request.Kind != RequestKind.Flush)
                 {
-                    _ = MakeEqualAsync(request);
+                    _ = RevertOnSecondaryAsync(request);
                     return;
                 }
             }
@@ -116,7 +116,7 @@ public sealed partial class PrimaryReplica
     /// content. So the guest reads everything that was written lately from the secondary, until <see cref="ReadRepair"/> has copied it back. Nothing is copied
     /// from a disk that has failed.
     /// </summary>
-    private void DistrustLocalDisk(QuorumRequest failed)
+    private void RepairRecentWrites(QuorumRequest failed)
     {
         if (failed.Kind != RequestKind.Flush)
         {
@@ -134,7 +134,7 @@ public sealed partial class PrimaryReplica
     /// The local disk failed the write, and a secondary that is being filled did not. The local disk still has the only complete copy, so its content goes to
     /// the secondary. The guest gets an error, and either content is legal. The range stays locked meanwhile.
     /// </summary>
-    private async Task MakeEqualAsync(QuorumRequest request)
+    private async Task RevertOnSecondaryAsync(QuorumRequest request)
     {
         const int PieceBytes = 1 << 20;
         BlockRange range = request.Range;
@@ -174,22 +174,22 @@ public sealed partial class PrimaryReplica
         lock (lateGate)
         {
             late.Add(request);
-            if (isAsking)
+            if (isConfirming)
             {
                 return;
             }
 
-            isAsking = true;
+            isConfirming = true;
         }
 
-        tasks.Own(Task.Run(AskForLateAsync));
+        tasks.Own(Task.Run(ConfirmLateRequestsAsync));
     }
 
-    private async Task AskForLateAsync()
+    private async Task ConfirmLateRequestsAsync()
     {
         while (TakeLate() is { Count: > 0 } taken)
         {
-            if (await AskWhetherPrimaryAsync())
+            if (await ConfirmStillPrimaryAsync())
             {
                 Volatile.Write(ref confirmedAt, time.GetTimestamp());
             }
@@ -206,25 +206,25 @@ public sealed partial class PrimaryReplica
         lock (lateGate)
         {
             List<QuorumRequest> taken = late;
-            isAsking = taken.Count > 0;
+            isConfirming = taken.Count > 0;
             late = [];
             return taken;
         }
     }
 
     /// <summary>True if the first answer confirms that this node is the primary. Otherwise the state is no longer Replicating.</summary>
-    private async Task<bool> AskWhetherPrimaryAsync()
+    private async Task<bool> ConfirmStillPrimaryAsync()
     {
         using CancellationTokenSource answered = CancellationTokenSource.CreateLinkedTokenSource(tasks.Closing);
-        Task<bool> arbiter = AskArbiterAsync(answered.Token);
-        Task<bool> secondary = AskSecondaryAsync();
+        Task<bool> arbiter = ProbeArbiterAsync(answered.Token);
+        Task<bool> secondary = ProbeSecondaryAsync();
         tasks.Own(secondary);
         Task<bool> first = await Task.WhenAny(arbiter, secondary);
         await answered.CancelAsync();
         return await first;
     }
 
-    private async Task<bool> AskArbiterAsync(CancellationToken token)
+    private async Task<bool> ProbeArbiterAsync(CancellationToken token)
     {
         try
         {
@@ -243,15 +243,15 @@ public sealed partial class PrimaryReplica
         return false;
     }
 
-    private async Task<bool> AskSecondaryAsync()
+    private async Task<bool> ProbeSecondaryAsync()
     {
         if (quorum.Remote is not { } remote)
         {
             return false;
         }
 
-        using PooledBuffer buffer = await BufferPool.Shared.RentAsync(QuestionBytes, CancellationToken.None);
-        Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(QuestionBytes, remote.LengthBytes)]).AsTask();
+        using PooledBuffer buffer = await BufferPool.Shared.RentAsync(ProbeBytes, CancellationToken.None);
+        Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, remote.LengthBytes)]).AsTask();
         try
         {
             await read.WaitAsync(options.ForwardTimeout, time);

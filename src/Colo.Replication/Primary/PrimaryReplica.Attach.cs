@@ -43,7 +43,7 @@ public sealed partial class PrimaryReplica
     {
         await CheckTermAsync(term);
         await Confirmed.WaitAsync(token);
-        await GoAloneAndWaitAsync("the secondary was detached", token);
+        await DegradeAndWaitAsync("the secondary was detached", token);
     }
 
     private async Task<bool> AttachOneAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
@@ -67,8 +67,8 @@ public sealed partial class PrimaryReplica
     /// <summary>Returns when writes are forwarded. The link stays the caller's where it throws.</summary>
     private async Task<Attachment> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
-        RequireFit(link);
-        await WaitUntilAloneOrWaitingAsync(token);
+        RequireCompatible(link);
+        await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
         ResyncDecision decision = await DecideAsync(link, mode, token);
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
@@ -81,7 +81,7 @@ public sealed partial class PrimaryReplica
         if (announcement is not null && decision.Peer is not null)
         {
             await link.AnnounceAsync(announcement, token);
-            await NoteAsync(lineage!.AnnouncedToPeerAsync());
+            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync());
         }
 
         Attachment added = new(link, decision, local.LengthBytes, lineage);
@@ -105,7 +105,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private void RequireFit(IReplicationLink link)
+    private void RequireCompatible(IReplicationLink link)
     {
         if (link.LengthBytes != local.LengthBytes)
         {
@@ -122,14 +122,14 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task WaitUntilAloneOrWaitingAsync(CancellationToken token)
+    private async Task WaitUntilAttachableAsync(CancellationToken token)
     {
         while (true)
         {
             Task changed = serve.Changed;
             switch (serve.State)
             {
-                case ServeState.Alone or ServeState.Waiting:
+                case ServeState.Degraded or ServeState.Waiting:
                     return;
                 case ServeState.Replicating:
                     throw new ReplicationException(
@@ -155,7 +155,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private static async Task NoteAsync(ValueTask noted)
+    private static async Task StoreLineageAsync(ValueTask noted)
     {
         try
         {
@@ -189,7 +189,7 @@ public sealed partial class PrimaryReplica
                 Volatile.Write(ref resync, new ResyncCopy(this, added));
             }
 
-            if (!serve.TryChange([ServeState.Alone, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))
+            if (!serve.TryChange([ServeState.Degraded, ServeState.Waiting], ServeState.Replicating, $"with {added.Link.PeerNode}"))
             {
                 Volatile.Write(ref attached, null);
                 quorum.RemoveChild();
@@ -239,10 +239,10 @@ public sealed partial class PrimaryReplica
         quorum.AddChild(added.Link);
         Volatile.Write(ref attached, added);
         outOfSync.Forget();
-        outOfSync.Unsure = added.Unsure;
+        outOfSync.InDoubt = added.InDoubt;
     }
 
-    private void LetGoOfSecondary()
+    private void DisconnectSecondary()
     {
         Interlocked.Exchange(ref attached, null)?.Stop();
         if (quorum.RemoveChild() is { } link)

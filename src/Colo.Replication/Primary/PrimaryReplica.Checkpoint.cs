@@ -52,7 +52,7 @@ public sealed partial class PrimaryReplica
                 await CloseEpochAsync(token);
             }
 
-            await GoAloneAndWaitAsync(failover ? "failover: goes on alone" : "replication was stopped", token);
+            await DegradeAndWaitAsync(failover ? "failover: goes on alone" : "replication was stopped", token);
             Enter(next);
         }
         finally

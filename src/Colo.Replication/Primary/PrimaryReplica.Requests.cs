@@ -17,11 +17,11 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
-        if (serve.State is not (ServeState.Replicating or ServeState.Alone)
+        if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
             || outOfSync.LocalFailed is not null
-            || outOfSync.Unsure is not null)
+            || outOfSync.InDoubt is not null)
         {
-            return ReadSlowlyAsync(guest, offsetBytes, destination);
+            return ReadSlowAsync(guest, offsetBytes, destination);
         }
 
         ValueTask<BlockStatus> read = local.ReadAsync(offsetBytes, destination);
@@ -44,7 +44,7 @@ public sealed partial class PrimaryReplica
 
         if (!gate.TryEnter())
         {
-            return WriteSlowlyAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
+            return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
         }
 
         switch (serve.State)
@@ -57,11 +57,11 @@ public sealed partial class PrimaryReplica
 
                 held.Dispose();
                 goto default;
-            case ServeState.Alone:
-                return WriteAloneAsync(offsetBytes, source, flags);
+            case ServeState.Degraded:
+                return WriteDegradedAsync(offsetBytes, source, flags);
             default:
                 gate.Exit();
-                return WriteSlowlyAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
+                return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
         }
     }
 
@@ -102,18 +102,18 @@ public sealed partial class PrimaryReplica
     {
         if (!gate.TryEnter())
         {
-            return WriteSlowlyAsync(guest, RequestKind.Flush, default, default, RequestFlags.None);
+            return WriteSlowAsync(guest, RequestKind.Flush, default, default, RequestFlags.None);
         }
 
         switch (serve.State)
         {
             case ServeState.Replicating:
                 return quorum.Flush(guest);
-            case ServeState.Alone:
-                return FlushAloneAsync();
+            case ServeState.Degraded:
+                return FlushDegradedAsync();
             default:
                 gate.Exit();
-                return WriteSlowlyAsync(guest, RequestKind.Flush, default, default, RequestFlags.None);
+                return WriteSlowAsync(guest, RequestKind.Flush, default, default, RequestFlags.None);
         }
     }
 
@@ -127,7 +127,7 @@ public sealed partial class PrimaryReplica
 
     private ValueTask<BlockStatus> ZeroAsync(GuestConnection guest, BlockRange range, RequestFlags flags) =>
         lineage is null || range.Length <= MaxTrackedBytes
-            ? WriteSlowlyAsync(guest, RequestKind.Zero, range, default, flags)
+            ? WriteSlowAsync(guest, RequestKind.Zero, range, default, flags)
             : ZeroPiecesAsync(guest, range, flags);
 
     private async ValueTask<BlockStatus> ZeroPiecesAsync(GuestConnection guest, BlockRange range, RequestFlags flags)
@@ -136,7 +136,7 @@ public sealed partial class PrimaryReplica
         for (long at = range.Offset; at < range.End && status == BlockStatus.Ok; at += MaxTrackedBytes)
         {
             BlockRange piece = BlockRange.FromTo(at, Math.Min(at + MaxTrackedBytes, range.End));
-            status = await WriteSlowlyAsync(guest, RequestKind.Zero, piece, default, flags);
+            status = await WriteSlowAsync(guest, RequestKind.Zero, piece, default, flags);
         }
 
         return status;
@@ -153,7 +153,7 @@ public sealed partial class PrimaryReplica
     /// A read that the local disk cannot simply answer: it waits for the state, makes both replicas equal first, or asks the secondary. What a guest has read
     /// once is what a failover would show it.
     /// </summary>
-    private async ValueTask<BlockStatus> ReadSlowlyAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
+    private async ValueTask<BlockStatus> ReadSlowAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
     {
         BlockRange range = new(offsetBytes, destination.Length);
         while (true)
@@ -171,10 +171,10 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            if (state != ServeState.Alone && outOfSync.Unsure is { } unsure && unsure.IsAnySet(range))
+            if (state != ServeState.Degraded && outOfSync.InDoubt is { } inDoubt && inDoubt.IsAnySet(range))
             {
                 // A failover must not change what a guest has read. So both copies get the same bytes first.
-                if (state != ServeState.Replicating || !await MakeEqualAsync(range.ExpandTo(unsure.GrainBytes, local.LengthBytes)))
+                if (state != ServeState.Replicating || !await ResyncRangeAsync(range.ExpandTo(inDoubt.GrainBytes, local.LengthBytes)))
                 {
                     await guest.WaitAsync(changed);
                 }
@@ -241,7 +241,7 @@ public sealed partial class PrimaryReplica
                     continue;
             }
 
-            if (outOfSync.Unsure is null && outOfSync.LocalFailed is null)
+            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is null)
             {
                 return await local.GetExtentsAsync(range, extents, maxExtents);
             }
@@ -257,7 +257,7 @@ public sealed partial class PrimaryReplica
     /// before the wait does, it never begins.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> WriteSlowlyAsync(
+    private async ValueTask<BlockStatus> WriteSlowAsync(
         GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         while (true)
@@ -280,12 +280,12 @@ public sealed partial class PrimaryReplica
                 case var _ when guest.HasEnded:
                     gate.Exit();
                     return BlockStatus.Shutdown;
-                case ServeState.Alone:
+                case ServeState.Degraded:
                     return await (kind switch
                     {
-                        RequestKind.Write => WriteAloneAsync(range.Offset, source, flags),
-                        RequestKind.Zero => ZeroAloneAsync(range, flags),
-                        _ => FlushAloneAsync(),
+                        RequestKind.Write => WriteDegradedAsync(range.Offset, source, flags),
+                        RequestKind.Zero => ZeroDegradedAsync(range, flags),
+                        _ => FlushDegradedAsync(),
                     });
                 case ServeState.Replicating when kind == RequestKind.Flush:
                     return await quorum.Flush(guest);
@@ -317,58 +317,58 @@ public sealed partial class PrimaryReplica
 
     /// <summary>To the local disk alone. The caller has entered the gate and found the state Alone; the gate is left here. A write is marked before it happens, so
     /// that the secondary gets it later whatever happens here.</summary>
-    private ValueTask<BlockStatus> WriteAloneAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+    private ValueTask<BlockStatus> WriteDegradedAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        outOfSync.HasWrittenAlone = true;
+        outOfSync.HasWrittenDegraded = true;
         BlockRange range = new(offsetBytes, source.Length);
         return TryMarkDirty(range)
-            ? FinishAlone(local.WriteAsync(offsetBytes, source, flags))
+            ? FinishDegraded(local.WriteAsync(offsetBytes, source, flags))
             : MarkThenWriteAsync(range, source, flags);
     }
 
-    private ValueTask<BlockStatus> ZeroAloneAsync(BlockRange range, RequestFlags flags)
+    private ValueTask<BlockStatus> ZeroDegradedAsync(BlockRange range, RequestFlags flags)
     {
-        outOfSync.HasWrittenAlone = true;
+        outOfSync.HasWrittenDegraded = true;
         return TryMarkDirty(range)
-            ? FinishAlone(ZeroFallback.WriteZeroesAsync(local, range, flags))
+            ? FinishDegraded(ZeroFallback.WriteZeroesAsync(local, range, flags))
             : MarkThenZeroAsync(range, flags);
     }
 
-    private ValueTask<BlockStatus> FlushAloneAsync() => FinishAlone(local.FlushAsync());
+    private ValueTask<BlockStatus> FlushDegradedAsync() => FinishDegraded(local.FlushAsync());
 
     private async ValueTask<BlockStatus> MarkThenWriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         BlockStatus marked = await MarkDirtyAsync(range);
-        return await FinishAlone(marked == BlockStatus.Ok ? local.WriteAsync(range.Offset, source, flags) : new(marked));
+        return await FinishDegraded(marked == BlockStatus.Ok ? local.WriteAsync(range.Offset, source, flags) : new(marked));
     }
 
     private async ValueTask<BlockStatus> MarkThenZeroAsync(BlockRange range, RequestFlags flags)
     {
         BlockStatus marked = await MarkDirtyAsync(range);
-        return await FinishAlone(marked == BlockStatus.Ok ? ZeroFallback.WriteZeroesAsync(local, range, flags) : new(marked));
+        return await FinishDegraded(marked == BlockStatus.Ok ? ZeroFallback.WriteZeroesAsync(local, range, flags) : new(marked));
     }
 
-    private ValueTask<BlockStatus> FinishAlone(ValueTask<BlockStatus> written)
+    private ValueTask<BlockStatus> FinishDegraded(ValueTask<BlockStatus> written)
     {
         if (!written.IsCompletedSuccessfully)
         {
-            return FinishAloneAsync(written);
+            return FinishDegradedAsync(written);
         }
 
         gate.Exit();
         BlockStatus status = written.Result;
-        return status == BlockStatus.Ok && serve.State == ServeState.Alone ? new(status) : new(FailedAlone(status));
+        return status == BlockStatus.Ok && serve.State == ServeState.Degraded ? new(status) : new(FailedDegraded(status));
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> FinishAloneAsync(ValueTask<BlockStatus> written)
+    private async ValueTask<BlockStatus> FinishDegradedAsync(ValueTask<BlockStatus> written)
     {
         BlockStatus status = await written;
         gate.Exit();
-        return status == BlockStatus.Ok && serve.State == ServeState.Alone ? status : FailedAlone(status);
+        return status == BlockStatus.Ok && serve.State == ServeState.Degraded ? status : FailedDegraded(status);
     }
 
-    private BlockStatus FailedAlone(BlockStatus status)
+    private BlockStatus FailedDegraded(BlockStatus status)
     {
         if (status != BlockStatus.Ok)
         {

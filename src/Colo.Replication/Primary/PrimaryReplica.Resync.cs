@@ -15,28 +15,28 @@ public sealed partial class PrimaryReplica
 
     /// <summary>Decides how a secondary is brought in sync: by what was asked, the record, and the lineages of both.</summary>
     /// <exception cref="ReplicationException">it is refused.</exception>
-    private async Task<ResyncDecision> DecideAsync(IReplicationLink link, AttachMode asked, CancellationToken token)
+    private async Task<ResyncDecision> DecideAsync(IReplicationLink link, AttachMode requested, CancellationToken token)
     {
         LineageReport? peer = lineage is null ? null : await link.ReadLineageAsync(token);
         bool waits = serve.State == ServeState.Waiting;
         VolumeRecord record = records.Current!;
         bool isItsSecondary = record.SecondaryState == SecondaryState.InSync && record.Secondary == link.PeerNode;
-        switch (asked)
+        switch (requested)
         {
             case AttachMode.None when waits && !isItsSecondary:
                 throw Refused($"{link.PeerNode} is not the secondary of {record}");
             case AttachMode.None:
                 RequireNothingWritten();
-                return new(asked, waits ? AttachPlan.Rejoin : AttachPlan.Equal, peer);
+                return new(requested, waits ? AttachPlan.Rejoin : AttachPlan.Equal, peer);
             case AttachMode.Recopy when !waits || !isItsSecondary:
                 throw Refused($"a re-copy needs a secondary that is in sync by the record, which is {record}");
             case AttachMode.Recopy:
-                return new(asked, AttachPlan.Rejoin, peer);
+                return new(requested, AttachPlan.Rejoin, peer);
             case AttachMode.Full:
-                return new(asked, AttachPlan.Full, peer);
+                return new(requested, AttachPlan.Full, peer);
             default:
                 ResyncDecision decision = ByLineage(link, peer, waits && isItsSecondary);
-                return asked == AttachMode.Auto || decision.Plan == AttachPlan.Rejoin
+                return requested == AttachMode.Auto || decision.Plan == AttachPlan.Rejoin
                     ? decision
                     : throw new ReplicationException(
                         ReplicationFault.NeedsResync, $"{link.PeerNode} is not in sync as the record says: a {decision.Mode} resync is needed");
@@ -46,7 +46,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Asked again when no write is under way any more.</summary>
     private void RequireNothingWritten()
     {
-        if (outOfSync.HasWrittenAlone || lineage is { IsTracking: true, DirtyBytes: > 0 })
+        if (outOfSync.HasWrittenDegraded || lineage is { IsTracking: true, DirtyBytes: > 0 })
         {
             throw Refused(NeedsFullResync);
         }
@@ -84,15 +84,15 @@ public sealed partial class PrimaryReplica
 
     private static ReplicationException Refused(string message) => new(ReplicationFault.WrongState, message);
 
-    private void StartResync(Attachment filled)
+    private void StartResync(Attachment secondary)
     {
         ResyncCopy copy = Volatile.Read(ref resync) ?? throw new InvalidOperationException("the resync is started before it was prepared");
-        ResyncCompletion = Task.Run(() => ResyncAsync(copy, filled));
+        ResyncCompletion = Task.Run(() => ResyncAsync(copy, secondary));
         tasks.Own(ResyncCompletion);
     }
 
     /// <summary>Makes one range equal ahead of its turn, for a read that waits for it.</summary>
-    private async ValueTask<bool> MakeEqualAsync(BlockRange range)
+    private async ValueTask<bool> ResyncRangeAsync(BlockRange range)
     {
         ResyncCopy? running = Volatile.Read(ref resync);
         if (running is null || await running.CopyAsync(range))
@@ -104,7 +104,7 @@ public sealed partial class PrimaryReplica
         return false;
     }
 
-    private async Task<bool> ResyncAsync(ResyncCopy copy, Attachment filled)
+    private async Task<bool> ResyncAsync(ResyncCopy copy, Attachment secondary)
     {
         bool done = false;
         try
@@ -115,7 +115,7 @@ public sealed partial class PrimaryReplica
             }
             else
             {
-                done = await FinishResyncAsync(filled);
+                done = await FinishResyncAsync(secondary);
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ReplicationException)
@@ -136,9 +136,9 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>InSync only after durable answers; and with a checkpoint before, so that a promotion finds a view of one moment.</summary>
-    private async Task<bool> FinishResyncAsync(Attachment filled)
+    private async Task<bool> FinishResyncAsync(Attachment secondary)
     {
-        BlockStatus remote = await filled.Link.FlushAsync();
+        BlockStatus remote = await secondary.Link.FlushAsync();
         if (remote != BlockStatus.Ok)
         {
             ForwardFailed($"the flush that ends the resync was answered {remote}", remote, isFlush: true);
@@ -149,29 +149,29 @@ public sealed partial class PrimaryReplica
         if (flushed != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, flushed, $"the flush that ends the resync: {flushed}");
-            GoAlone("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
+            Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
             return false;
         }
 
-        if (filled.Mode == AttachMode.Recopy)
+        if (secondary.Mode == AttachMode.Recopy)
         {
-            outOfSync.Unsure = null;
+            outOfSync.InDoubt = null;
 
             // What this disk could not write is still on the secondary alone. After another crash it is copied again.
-            return outOfSync.LocalFailed is { CountSet: > 0 } || await EndMapAsync(filled);
+            return outOfSync.LocalFailed is { CountSet: > 0 } || await EndMapAsync(secondary);
         }
 
-        await calls.WaitAsync(filled.Stopped);
+        await calls.WaitAsync(secondary.Stopped);
         try
         {
-            await CloseEpochAsync(filled, filled.Stopped);
-            if (!await EndMapAsync(filled))
+            await CloseEpochAsync(secondary, secondary.Stopped);
+            if (!await EndMapAsync(secondary))
             {
                 return false;
             }
 
-            await RecordInSyncAsync(filled, filled.Stopped);
-            filled.IsReadable = true;
+            await RecordInSyncAsync(secondary, secondary.Stopped);
+            secondary.IsReadable = true;
             return serve.State == ServeState.Replicating;
         }
         catch (ReplicationException e) when (e.Fault == ReplicationFault.CheckpointFailed)
@@ -186,7 +186,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>The secondary has said that it is durably equal: the map is over, before the record says InSync.</summary>
-    private async ValueTask<bool> EndMapAsync(Attachment filled) => lineage is null || await lineage.TryEndAsync(filled.Number);
+    private async ValueTask<bool> EndMapAsync(Attachment secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
 
     private void CopyFailed(ResyncCopy copy)
     {

@@ -33,7 +33,7 @@ public sealed partial class PrimaryReplica
         private readonly IBlockDevice local;
         private readonly ReplicaLineage? lineage;
         private readonly bool mayMissWrites;
-        private readonly ResyncPace pace;
+        private readonly ResyncThrottle throttle;
         private readonly long totalBytes;
         private readonly PrimaryReplicaOptions options;
         private readonly TimeProvider time;
@@ -44,7 +44,7 @@ public sealed partial class PrimaryReplica
         private long nextOffset;
         private long doneBytes;
         private long zeroBytes;
-        private long unpacedBytes;
+        private long unthrottledBytes;
         private List<BlockRange> copied = [];
         private long copiedBytes;
         private string? failure;
@@ -58,7 +58,7 @@ public sealed partial class PrimaryReplica
             mayMissWrites = primary.lineage is { Record.MayMissWrites: true };
             toCopy = attachment.ToCopy ?? throw new ArgumentException("nothing is to be copied", nameof(attachment));
             totalBytes = toCopy.SetBytes;
-            pace = new ResyncPace(() => primary.quorum.Requests, primary.resyncLimit, time);
+            throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
             startedAt = time.GetTimestamp();
             started = time.GetUtcNow();
             Progress = Measure(ResyncState.Copying);
@@ -121,7 +121,7 @@ public sealed partial class PrimaryReplica
                     return false;
                 }
 
-                attachment.Unsure?.Clear(range);
+                attachment.InDoubt?.Clear(range);
                 return true;
             }
             finally
@@ -156,7 +156,7 @@ public sealed partial class PrimaryReplica
 
                 Publish(ResyncState.Copying);
                 await SettleAsync(chunk);
-                await pace.KeepAsync(Interlocked.Exchange(ref unpacedBytes, 0), time.GetElapsedTime(began), attachment.Stopped);
+                await throttle.PauseAsync(Interlocked.Exchange(ref unthrottledBytes, 0), time.GetElapsedTime(began), attachment.Stopped);
             }
         }
 
@@ -168,7 +168,7 @@ public sealed partial class PrimaryReplica
                 return;
             }
 
-            List<BlockRange> lot;
+            List<BlockRange> batch;
             lock (counting)
             {
                 copied.Add(chunk);
@@ -178,13 +178,13 @@ public sealed partial class PrimaryReplica
                     return;
                 }
 
-                (lot, copied, copiedBytes) = (copied, [], 0);
+                (batch, copied, copiedBytes) = (copied, [], 0);
             }
 
             BlockStatus flushed = await attachment.Link.FlushAsync();
             if (flushed == BlockStatus.Ok)
             {
-                lineage.Copied(attachment.Number, lot);
+                lineage.Copied(attachment.Number, batch);
             }
             else
             {
@@ -234,7 +234,7 @@ public sealed partial class PrimaryReplica
                 read = await AnswerAsync(attachment.Link.ReadAsync(piece.Offset, theirs));
                 if (read == BlockStatus.Ok)
                 {
-                    Interlocked.Add(ref unpacedBytes, length);
+                    Interlocked.Add(ref unthrottledBytes, length);
                     bool isEqual = await local.ReadAsync(piece.Offset, ours) == BlockStatus.Ok && ours.Span.SequenceEqual(theirs.Span);
                     if (!isEqual && !await primary.WriteBackAsync(piece.Offset, theirs))
                     {
@@ -346,7 +346,7 @@ public sealed partial class PrimaryReplica
                     return Fail(sent, $"copying {length} bytes at {offset}: {sent}");
                 }
 
-                Interlocked.Add(ref unpacedBytes, length);
+                Interlocked.Add(ref unthrottledBytes, length);
             }
 
             return true;

@@ -10,13 +10,13 @@ namespace Colo.Replication;
 public sealed partial class PrimaryReplica
 {
     /// <summary>Between two looks at the record while this primary serves alone. A forced failover ends it within about this time.</summary>
-    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan DegradedPollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
     /// The same while it has a secondary. A failover to that secondary ends it at once. Only a forced failover to a third copy depends on this look.
     /// So it is seldom: 1,000 volumes read 33 records a second.
     /// </summary>
-    private static readonly TimeSpan LookEveryBesideSecondary = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan ReplicatingPollInterval = TimeSpan.FromSeconds(30);
 
     private readonly TermGuard terms;
     private readonly ArbiterClient records;
@@ -31,8 +31,8 @@ public sealed partial class PrimaryReplica
         if (await ConfirmTermUntilStoredAsync())
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
-            await GiveWayAsync(ServeState.Waiting);
-            GoAlone(
+            await WaitForTakeoverAsync(ServeState.Waiting);
+            Degrade(
                 $"the secondary was not attached within {options.AttachTimeout}", BlockStatus.Shutdown, [ServeState.Waiting]);
         }
     }
@@ -74,12 +74,12 @@ public sealed partial class PrimaryReplica
         if (!inSync && lineage is not null)
         {
             // The former process may have died between the record and this.
-            await lineage.GoAloneAsync([], peerMayHaveLostWrites: false);
+            await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
         }
 
         serve.TryChange(
             [ServeState.Confirming],
-            inSync ? ServeState.Waiting : ServeState.Alone,
+            inSync ? ServeState.Waiting : ServeState.Degraded,
             inSync ? $"waits for its secondary {records.Current.Secondary}" : "there is no secondary in sync");
         confirmed.TrySetResult();
         return inSync;
@@ -96,15 +96,15 @@ public sealed partial class PrimaryReplica
         {
             Task changed = serve.Changed;
             ServeState state = serve.State;
-            if (state is not (ServeState.Alone or ServeState.Replicating))
+            if (state is not (ServeState.Degraded or ServeState.Replicating))
             {
                 await changed.WaitAsync(token);
                 continue;
             }
 
             // The volumes of a node begin this in the same moment. Each has its own place in the interval, so that the API server gets their reads evenly.
-            TimeSpan every = state == ServeState.Alone ? LookEvery : LookEveryBesideSecondary;
-            TimeSpan wait = every * PlaceOf(options.Uid);
+            TimeSpan every = state == ServeState.Degraded ? DegradedPollInterval : ReplicatingPollInterval;
+            TimeSpan wait = every * JitterOf(options.Uid);
             while (serve.State == state)
             {
                 Task ended = await Task.WhenAny(changed, Task.Delay(wait, time, token));
@@ -114,7 +114,7 @@ public sealed partial class PrimaryReplica
                     break;
                 }
 
-                if (await records.LookAsync(token) == RecordOutcome.Superseded)
+                if (await records.PollAsync(token) == RecordOutcome.Superseded)
                 {
                     Fence($"the record names {records.Primary}");
                     return;
@@ -126,16 +126,16 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>A lower term is refused; a higher one means that this replica's reign is over.</summary>
-    private async ValueTask CheckTermAsync(Term shown)
+    private async ValueTask CheckTermAsync(Term callerTerm)
     {
-        if (await terms.AcceptAsync(shown) || shown > Term)
+        if (await terms.AcceptAsync(callerTerm) || callerTerm > Term)
         {
-            Fence($"{shown} was shown to this node");
+            Fence($"{callerTerm} was shown to this node");
         }
 
         if (serve.State == ServeState.Fenced)
         {
-            throw Over(serve.Reason);
+            throw Superseded(serve.Reason);
         }
     }
 
@@ -158,13 +158,13 @@ public sealed partial class PrimaryReplica
     private void Fence(string reason)
     {
         if (serve.TryChange(
-            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Alone],
+            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded],
             ServeState.Fenced,
             reason))
         {
-            confirmed.TrySetException(Over(reason));
+            confirmed.TrySetException(Superseded(reason));
             fenced.TrySetResult();
-            LetGoOfSecondary();
+            DisconnectSecondary();
         }
     }
 
@@ -174,7 +174,7 @@ public sealed partial class PrimaryReplica
         {
             case RecordOutcome.Superseded:
                 Fence($"the record names {records.Primary}");
-                throw Over(serve.Reason);
+                throw Superseded(serve.Reason);
             case RecordOutcome.OtherSecondary:
                 string named = records.Current!.Secondary is { Length: > 0 } other ? other : "none";
                 throw new ReplicationException(ReplicationFault.WrongState, $"the record names {named} as the secondary, not {secondaryNode}");
@@ -182,7 +182,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>From 0 to below 1, by the volume alone: string.GetHashCode would differ from run to run, and a simulation with it.</summary>
-    private static double PlaceOf(VolumeUid uid)
+    private static double JitterOf(VolumeUid uid)
     {
         uint hash = 2166136261; // FNV-1a
         foreach (char letter in uid.Value)
@@ -193,5 +193,5 @@ public sealed partial class PrimaryReplica
         return hash / (uint.MaxValue + 1.0);
     }
 
-    private ReplicationException Over(string reason) => new(ReplicationFault.Superseded, $"{Term} is over: {reason}");
+    private ReplicationException Superseded(string reason) => new(ReplicationFault.Superseded, $"{Term} is over: {reason}");
 }

@@ -12,10 +12,10 @@ public sealed partial class PrimaryReplica
     private const long MaxTrackedBytes = 64L * ActivityLog.ExtentBytes;
 
     /// <summary>An extent that nobody wrote to for so long, or up to twice as long, becomes cold.</summary>
-    private static readonly TimeSpan CoolEvery = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CoolInterval = TimeSpan.FromSeconds(10);
 
     /// <summary>Until writes in flight end and make room, where every extent has some.</summary>
-    private static readonly TimeSpan RoomRetry = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan FullLogRetryPause = TimeSpan.FromMilliseconds(5);
 
     /// <summary>With the range in flight. False: let go of it, and <see cref="ActivateAsync"/> first.</summary>
     private bool TryTouch(BlockRange range) => lineage is null || lineage.Activity.TryTouch(range);
@@ -56,7 +56,7 @@ public sealed partial class PrimaryReplica
         {
             if (!await lineage!.Activity.ActivateAsync(range, this))
             {
-                await Task.Delay(RoomRetry, time);
+                await Task.Delay(FullLogRetryPause, time);
             }
 
             return BlockStatus.Ok;
@@ -71,7 +71,7 @@ public sealed partial class PrimaryReplica
     {
         switch (serve.State)
         {
-            case ServeState.Alone when lineage!.IsTracking:
+            case ServeState.Degraded when lineage!.IsTracking:
                 await lineage.SyncMarksAsync();
                 return extents;
             case ServeState.Replicating when quorum.Remote is { } remote:
@@ -84,7 +84,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Idle extents become cold, until the token ends it.</summary>
     private async Task CoolAndFlushPeriodicallyAsync(CancellationToken token)
     {
-        using PeriodicTimer timer = new(CoolEvery, time);
+        using PeriodicTimer timer = new(CoolInterval, time);
         try
         {
             while (await timer.WaitForNextTickAsync(token))

@@ -58,7 +58,7 @@ public sealed partial class PrimaryReplica
                 return;
             }
 
-            if (serve.State != ServeState.Replicating || Attached is not { IsReadable: true } attached || outOfSync.Unsure is not null)
+            if (serve.State != ServeState.Replicating || Attached is not { IsReadable: true } attached || outOfSync.InDoubt is not null)
             {
                 throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
             }
@@ -116,8 +116,8 @@ public sealed partial class PrimaryReplica
         }
 
         ChecksumDevice ours = new(local);
-        ResyncPace pace = new(() => quorum.Requests, run.Limit, time);
-        long paced = 0;
+        ResyncThrottle throttle = new(() => quorum.Requests, run.Limit, time);
+        long throttled = 0;
         for (long offset = 0; offset < LengthBytes; offset += VerifyStepBytes)
         {
             long began = time.GetTimestamp();
@@ -128,8 +128,8 @@ public sealed partial class PrimaryReplica
             }
 
             run.CheckedBytes = step.End;
-            await pace.KeepAsync(ours.BytesRead - paced, time.GetElapsedTime(began), stopped);
-            paced = ours.BytesRead;
+            await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
+            throttled = ours.BytesRead;
             stopped.ThrowIfCancellationRequested();
         }
 
@@ -221,7 +221,7 @@ public sealed partial class PrimaryReplica
 
             run.AddDifference(block);
             VerifyDifferentBytes += block.Length;
-            await RepairAsync(run, block);
+            await RepairSecondaryAsync(run, block);
         }
         finally
         {
@@ -245,7 +245,7 @@ public sealed partial class PrimaryReplica
                 case (BlockStatus.Ok, BlockStatus.Ok):
                     break;
                 case (BlockStatus.Ok, _):
-                    await RepairAsync(run, grain);
+                    await RepairSecondaryAsync(run, grain);
                     run.RepairedBytes += grain.Length;
                     break;
                 case (_, BlockStatus.Ok):
@@ -276,7 +276,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task RepairAsync(VerifyRun run, BlockRange block)
+    private async Task RepairSecondaryAsync(VerifyRun run, BlockRange block)
     {
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)block.Length);
         BlockStatus read = await local.ReadAsync(block.Offset, buffer.Memory);

@@ -40,7 +40,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly PrimaryState serve;
     private readonly Quorum quorum;
     private readonly ResyncLimit resyncLimit;
-    private readonly GuestConnection own;
+    private readonly GuestConnection defaultConnection;
 
     private PrimaryReplica(
         PrimaryReplicaOptions options,
@@ -55,7 +55,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         errors = new ErrorLatch(time, observer);
         outOfSync = new OutOfSyncRegions(local.LengthBytes);
         serve = new PrimaryState(gate, outOfSync, observer);
-        own = new GuestConnection(this, serve);
+        defaultConnection = new GuestConnection(this, serve);
         quorum = new Quorum(local, this, time);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
@@ -106,7 +106,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public LineageRecord? Lineage => lineage?.Record;
 
     /// <summary>Why another copy should become primary; null: there is no reason.</summary>
-    public string? Lack => records.HoldsOlderCopy ? OlderCopy : isGivingWay ? MissesWrites : IsDiskSilent ? DiskSilent : null;
+    public string? FailoverReason => records.HoldsOlderCopy ? OlderCopy : awaitsTakeover ? MissesWrites : IsDiskHung ? DiskHung : null;
 
     /// <summary>Bytes that the secondary misses, as far as a map is kept.</summary>
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
@@ -139,7 +139,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(options.Term);
         await (lineage?.BeginTermAsync(options.Term) ?? ValueTask.CompletedTask);
-        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? SilentObserver.Instance);
+        PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
         replica.Begin();
         return replica;
     }
@@ -181,39 +181,39 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>The disk as one connection of the guest uses it. The methods of this class itself are for callers that never end.</summary>
     public IClientDevice OpenClient() => new GuestConnection(this, serve);
 
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => ReadAsync(own, offsetBytes, destination);
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => ReadAsync(defaultConnection, offsetBytes, destination);
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        WriteAsync(own, offsetBytes, source, flags);
+        WriteAsync(defaultConnection, offsetBytes, source, flags);
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-        WriteZeroesAsync(own, range, flags);
+        WriteZeroesAsync(defaultConnection, range, flags);
 
     /// <summary>A discard leaves old bytes or zeroes, as each disk likes; replicas must be equal, so it is carried out as zeroes on both,
     /// and not at all where that would mean writing them.</summary>
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => DiscardAsync(own, range, flags);
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => DiscardAsync(defaultConnection, range, flags);
 
-    public ValueTask<BlockStatus> FlushAsync() => FlushAsync(own);
+    public ValueTask<BlockStatus> FlushAsync() => FlushAsync(defaultConnection);
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
-        GetExtentsAsync(own, range, extents, maxExtents);
+        GetExtentsAsync(defaultConnection, range, extents, maxExtents);
 
     public async ValueTask DisposeAsync()
     {
         serve.TryChange(
-            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Alone, ServeState.Fenced],
+            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded, ServeState.Fenced],
             ServeState.Closed,
             "closed");
         confirmed.TrySetCanceled(CancellationToken.None);
         await tasks.CancelAsync();
-        await (watchdog?.DisposeAsync() ?? ValueTask.CompletedTask);
-        LetGoOfSecondary();
+        await (peerTimeoutTimer?.DisposeAsync() ?? ValueTask.CompletedTask);
+        DisconnectSecondary();
         await tasks.EndAsync();
     }
 
     private void Begin()
     {
-        watchdog = time.CreateTimer(_ => LookForUnanswered(), null, options.ForwardTimeout / 4, options.ForwardTimeout / 4);
+        peerTimeoutTimer = time.CreateTimer(_ => CheckPeerTimeout(), null, options.ForwardTimeout / 4, options.ForwardTimeout / 4);
         tasks.Own(Task.Run(BeginTermAsync));
         tasks.Own(WatchRecordAsync(tasks.Closing));
         if (lineage is not null)

@@ -20,7 +20,7 @@ public enum ServeState
     Suspended,
 
     /// <summary>Writes go to the local disk alone; the record says Stale, or None.</summary>
-    Alone,
+    Degraded,
 
     /// <summary>A newer term exists: every request is refused with <see cref="Colo.Blocks.BlockStatus.Shutdown"/>.</summary>
     Fenced,
@@ -40,7 +40,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     private readonly List<BlockRange> unrecorded = [];
     private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int state = (int)ServeState.Confirming;
-    private volatile bool isCutOff;
+    private volatile bool holdsReads;
 
     public ServeState State => (ServeState)Volatile.Read(ref state);
 
@@ -49,7 +49,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     public bool IsOver => State is ServeState.Fenced or ServeState.Closed;
 
     /// <summary>Reads wait as well. What the local disk holds may not be what the guest would read after a failover.</summary>
-    public bool HoldsReads => State is ServeState.Confirming or ServeState.Waiting || (State == ServeState.Suspended && isCutOff);
+    public bool HoldsReads => State is ServeState.Confirming or ServeState.Waiting || (State == ServeState.Suspended && holdsReads);
 
     /// <summary>Ends at the next change after this property was read: read it before <see cref="State"/>.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
@@ -67,7 +67,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
             }
 
             // The copies may still differ in what was in flight at the crash.
-            isCutOff = State == ServeState.Waiting;
+            holdsReads = State == ServeState.Waiting;
             Reason = reason;
             Volatile.Write(ref state, (int)to);
             released = to == ServeState.Suspended ? [] : [.. held];
@@ -101,14 +101,14 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     }
 
     /// <summary>While Suspended: holds reads too, until <see cref="ReleaseReads"/> or the next state.</summary>
-    public void HoldReads() => isCutOff = true;
+    public void HoldReads() => holdsReads = true;
 
     public void ReleaseReads()
     {
         TaskCompletionSource ended;
         lock (gate)
         {
-            isCutOff = false;
+            holdsReads = false;
             ended = changed;
             Volatile.Write(ref changed, new(TaskCreationOptions.RunContinuationsAsynchronously));
         }
@@ -187,7 +187,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
 
     private void End(QuorumRequest request, BlockStatus status)
     {
-        outOfSyncRegions.HasWrittenAlone |= request.Kind != RequestKind.Flush && request.Remote != BlockStatus.Ok;
+        outOfSyncRegions.HasWrittenDegraded |= request.Kind != RequestKind.Flush && request.Remote != BlockStatus.Ok;
         request.ReleaseRange();
         requests.Exit();
         request.Finish(status);

@@ -72,7 +72,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         }
         else
         {
-            Owner.Judge(request);
+            Owner.HandleFailedOrLate(request);
         }
     }
 
@@ -96,7 +96,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         long? oldest = LocalCalls.Oldest();
         foreach (QuorumRequest request in Volatile.Read(ref all))
         {
-            long askedAt = request.AskedLocalAt;
+            long askedAt = request.LocalStartedAt;
             oldest = askedAt == 0 ? oldest : Math.Min(oldest ?? askedAt, askedAt);
         }
 
@@ -144,7 +144,7 @@ internal interface IQuorumOwner
     bool TryAcknowledge(QuorumRequest request);
 
     /// <summary>Not acknowledged: the owner finishes the request, now or later.</summary>
-    void Judge(QuorumRequest request);
+    void HandleFailedOrLate(QuorumRequest request);
 }
 
 /// <summary>
@@ -161,7 +161,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter remoteAnswer;
     private int pending;
     private long forwardedAt;
-    private long askedLocalAt;
+    private long localStartedAt;
 
     public QuorumRequest(Quorum quorum)
     {
@@ -193,7 +193,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     public long ForwardedAt => Volatile.Read(ref forwardedAt);
 
     /// <summary>Timestamp of the call to the local disk; 0 where it was answered.</summary>
-    public long AskedLocalAt => Volatile.Read(ref askedLocalAt);
+    public long LocalStartedAt => Volatile.Read(ref localStartedAt);
 
     public void Begin(
         GuestConnection guest, RequestKind kind, BlockRange range, RequestFlags flags, RangeLock.Held held, long timestamp)
@@ -207,7 +207,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         pending = 3;
         BegunAt = timestamp;
         Volatile.Write(ref forwardedAt, timestamp);
-        Volatile.Write(ref askedLocalAt, timestamp);
+        Volatile.Write(ref localStartedAt, timestamp);
     }
 
     /// <summary>Notes the secondary's answer when it comes, also while the call to the local disk has not returned.</summary>
@@ -231,7 +231,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
                 return new(BlockStatus.Ok);
             }
 
-            quorum.Owner.Judge(this);
+            quorum.Owner.HandleFailedOrLate(this);
         }
 
         return new(this, version);
@@ -278,7 +278,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     private void LocalAnswered()
     {
         Local = StatusOf(ref localAnswer);
-        Volatile.Write(ref askedLocalAt, 0);
+        Volatile.Write(ref localStartedAt, 0);
         Answered();
     }
 

@@ -360,7 +360,7 @@ public sealed class OpenReplica(
         openedAt = environment.Time.GetTimestamp();
         if (before.IsMixture)
         {
-            await opened.BeginAnewAsync();
+            await opened.ResetAsync();
             await memory.UpdateAsync(s => s with { IsMixture = false, LineageWrites = opened.Record.Writes });
         }
 

@@ -163,8 +163,8 @@ public sealed class PrimaryService
 
     public int GuestConnections => guest.Connections;
 
-    /// <inheritdoc cref="PrimaryReplica.Lack"/>
-    public string? Lack => replica.Lack;
+    /// <inheritdoc cref="PrimaryReplica.FailoverReason"/>
+    public string? Lack => replica.FailoverReason;
 
     public Task WhenInSyncAsync(CancellationToken token) => Calling(async () =>
     {
@@ -260,7 +260,7 @@ public sealed class PrimaryService
         await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         below.EndCommit(after: drain);
         bool drained = await guest.CloseAsync(drain);
-        bool settled = replica.ServeState is ServeState.Replicating or ServeState.Alone;
+        bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
         bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();
@@ -423,8 +423,8 @@ public sealed class PrimaryService
         (ServeState.Replicating, _) => replica.Record?.SecondaryState == SecondaryState.Syncing
             ? ReplicaState.Syncing
             : ReplicaState.Running,
-        (ServeState.Alone, ReplicationState.None) => ReplicaState.Prepared,
-        (ServeState.Alone, _) => ReplicaState.Alone,
+        (ServeState.Degraded, ReplicationState.None) => ReplicaState.Prepared,
+        (ServeState.Degraded, _) => ReplicaState.Alone,
         _ => ReplicaState.Absent,
     };
 

@@ -208,7 +208,7 @@ public sealed class SecondaryService
         status.State = replica.State switch
         {
             ReplicationState.None => ReplicaState.Prepared,
-            ReplicationState.Running => replica.IsFilling ? ReplicaState.Syncing : ReplicaState.Running,
+            ReplicationState.Running => replica.IsResyncing ? ReplicaState.Syncing : ReplicaState.Running,
             ReplicationState.Failover => ReplicaState.FailingOver,
             ReplicationState.FailoverFailed => ReplicaState.FailoverFailed,
             _ => ReplicaState.Done,
@@ -216,7 +216,7 @@ public sealed class SecondaryService
         status.Connected = IsConnected;
         status.HoldsOlder = replica.HoldsOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
-        status.HoldsCheckpoint = replica.HasView;
+        status.HoldsCheckpoint = replica.HoldsCheckpoint;
         status.Epoch = replica.Epoch;
         status.CheckpointSequence = news.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
@@ -270,7 +270,7 @@ public sealed class SecondaryService
                 Buffer = new(
                     spec.Buffer.LimitBytes,
                     spec.Buffer.OnFull,
-                    patience: environment.Limits.PeerTimeout * 0.6),
+                    fullTimeout: environment.Limits.PeerTimeout * 0.6),
                 KeepsCheckpoint = !spec.WithoutCheckpoints,
             },
             disk,
@@ -327,7 +327,7 @@ public sealed class SecondaryService
     private async ValueTask<bool> IsStaleAsync(CancellationToken token) => !IsConnected && await MissesWritesAsync(token);
 
     private async ValueTask<bool> MissesWritesAsync(CancellationToken token) =>
-        replica.State == ReplicationState.Running && hadPrimary && (replica.IsFilling ? hasLostFlush() : await staleCheck.AskAsync(token));
+        replica.State == ReplicationState.Running && hadPrimary && (replica.IsResyncing ? hasLostFlush() : await staleCheck.AskAsync(token));
 
     /// <summary>Why a primary cannot connect now. A primary that connects again has given up its former connection, even if that one still looks
     /// alive from here: it is cut, so that a copy that misses writes can be emptied first.</summary>

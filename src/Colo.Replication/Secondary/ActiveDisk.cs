@@ -17,7 +17,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<BlockStatus> ReadAsync(EpochBuffers buffers, long offsetBytes, Memory<byte> destination)
+    public async ValueTask<BlockStatus> ReadAsync(CheckpointBuffers buffers, long offsetBytes, Memory<byte> destination)
     {
         while (!destination.IsEmpty)
         {
@@ -51,7 +51,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     /// <summary>Writes into the active disk: whole grains as they are, the ends of the range filled from the view.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<BlockStatus> WriteAsync(
-        EpochBuffers buffers, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
+        CheckpointBuffers buffers, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
     {
         DirtyBitmap written = buffers.Written;
         BlockRange grains = range.ExpandTo(written.GrainBytes, written.LengthBytes);
@@ -94,7 +94,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     }
 
     /// <summary>The layer that holds the grain at an offset, and for how many bytes on the same is true.</summary>
-    private static Layer Locate(EpochBuffers buffers, long offsetBytes, int maxBytes, out int length)
+    private static Layer Locate(CheckpointBuffers buffers, long offsetBytes, int maxBytes, out int length)
     {
         // The smaller of the two grains: both change only at its multiples.
         int grain = Math.Min(buffers.Copied.GrainBytes, buffers.Written.GrainBytes);
@@ -110,7 +110,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
         return layer;
     }
 
-    private static Layer LayerOf(EpochBuffers buffers, long offset) =>
+    private static Layer LayerOf(CheckpointBuffers buffers, long offset) =>
         buffers.Written.IsSet(offset) ? Layer.Active : buffers.Copied.IsSet(offset) ? Layer.Hidden : Layer.Secondary;
 
     /// <summary>The end of the part of one grain at an incomplete end of the range, or of all the whole grains in its middle.</summary>
@@ -128,7 +128,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     }
 
     private async ValueTask<BlockStatus> FillAsync(
-        EpochBuffers buffers, BlockRange piece, ReadOnlyMemory<byte> data, RequestFlags flags, bool zeroes)
+        CheckpointBuffers buffers, BlockRange piece, ReadOnlyMemory<byte> data, RequestFlags flags, bool zeroes)
     {
         BlockRange grain = piece.ExpandTo(buffers.Written.GrainBytes, buffers.Written.LengthBytes);
         using PooledBuffer whole = BufferPool.Shared.TryRent((int)grain.Length) ?? await BufferPool.Shared.RentAsync((int)grain.Length);

@@ -15,7 +15,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
     /// <summary>Ok: every grain of the range is in the hidden disk. Overflow: the buffer is at its limit. NoSpace: its medium is full before that. Anything
     /// else: error 3 is latched.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<BlockStatus> CopyAsync(EpochBuffers buffers, BlockRange range)
+    public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range)
     {
         DirtyBitmap copied = buffers.Copied;
         BlockRange grains = range.ExpandTo(copied.GrainBytes, copied.LengthBytes);
@@ -45,7 +45,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
             held.Dispose();
         }
 
-        if (buffers.AllocatedBytes >= policy.HighWaterBytes && buffers.TellHighWater())
+        if (buffers.AllocatedBytes >= policy.HighWaterBytes && buffers.ShouldReportHighWater())
         {
             observer.CheckpointWanted(CheckpointReason.HighWater);
         }
@@ -73,7 +73,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
 
     /// <summary>Where the copy ended; or a status, negated.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<long> CopyRunAsync(EpochBuffers buffers, BlockRange run)
+    private async ValueTask<long> CopyRunAsync(CheckpointBuffers buffers, BlockRange run)
     {
         using PooledBuffer old = BufferPool.Shared.TryRent((int)run.Length) ?? await BufferPool.Shared.RentAsync((int)run.Length);
         BlockStatus status = await disk.ReadAsync(run.Offset, old.Memory);

@@ -11,7 +11,7 @@ namespace Colo.Replication;
 /// whether the commit has passed there or not; elsewhere to the secondary disk alone. If the secondary disk refuses such a write, the commit has
 /// failed and the guest's write has not. After a failed commit (FAILOVER_FAILED) nothing goes through until it is repeated. The buffers are lost with the machine, and the disk holds parts of two epochs until the commit is complete. Whoever
 /// promises that data is durable waits for <see cref="Completion"/>.</remarks>
-internal sealed class FailoverCommit(IBlockDevice disk, EpochBuffers buffers, ActiveDisk view, ErrorLatch errors)
+internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffers, ActiveDisk view, ErrorLatch errors)
 {
     private const int ChunkBytes = 1 << 20;
 
@@ -40,7 +40,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, EpochBuffers buffers, Ac
     }
 
     /// <summary>After a complete run: what it wrote is durable, and the disk alone is recorded as the truth.</summary>
-    public async ValueTask<bool> TryRecordAsync(FreshBuffers pairs, long epoch)
+    public async ValueTask<bool> TryRecordAsync(BufferRotation rotation, long epoch)
     {
         if (failed)
         {
@@ -58,7 +58,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, EpochBuffers buffers, Ac
 
         try
         {
-            await pairs.CommitAsync(new EpochRecord(epoch, EpochPhase.Done), taken: null);
+            await rotation.CommitAsync(new EpochRecord(epoch, EpochPhase.Done), taken: null);
             return true;
         }
         catch (ReplicationException e)

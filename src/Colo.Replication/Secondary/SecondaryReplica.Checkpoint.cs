@@ -7,7 +7,7 @@ public sealed partial class SecondaryReplica
     public long Epoch => buffers?.Pair.Epoch ?? 0;
 
     /// <summary>There is a last checkpoint to see and to fail over to; while it is being filled, the content from before.</summary>
-    public bool HasView { get; private set; }
+    public bool HoldsCheckpoint { get; private set; }
 
     /// <summary>The content of the last checkpoint is kept while the primary writes: the old content of a block is saved before its first overwrite.
     /// False: the volume only ever fails over to the latest write, so nothing is saved and the buffer stays empty. A resync keeps the older
@@ -89,7 +89,7 @@ public sealed partial class SecondaryReplica
         {
             // Before the swap, which gives the older content up.
             await CompleteResyncAsync();
-            await SwapAsync(await pairs.TakeAsync(), PhaseInSync);
+            await SwapAsync(await rotation.TakeAsync(), PhaseInSync);
         }
         catch (ReplicationException e) when (e.Fault != ReplicationFault.CheckpointFailed)
         {
@@ -102,22 +102,22 @@ public sealed partial class SecondaryReplica
     }
 
     /// <summary>From one pair of buffers to the next: one small commit, whatever the old pair holds.</summary>
-    private async ValueTask SwapAsync(EpochBuffers fresh, EpochPhase phase)
+    private async ValueTask SwapAsync(CheckpointBuffers fresh, EpochPhase phase)
     {
         gate.Hold();
         try
         {
             await gate.DrainAsync();
-            await pairs.CommitAsync(new EpochRecord(fresh.Pair.Epoch, phase), fresh);
-            EpochBuffers? old = buffers;
+            await rotation.CommitAsync(new EpochRecord(fresh.Pair.Epoch, phase), fresh);
+            CheckpointBuffers? old = buffers;
             buffers = fresh;
             isResyncTarget = phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;
-            HasView = phase is EpochPhase.Replicating or EpochPhase.FillingOverOlder;
+            HoldsCheckpoint = phase is EpochPhase.Replicating or EpochPhase.FillingOverOlder;
             ForgetForwardFailure();
             ranOutOfSpace = false;
             serving = Serving.Replicating;
             old?.Ended.TrySetResult();
-            pairs.DropAndPrepare(old, fresh.Pair.Epoch + 1);
+            rotation.DropAndPrepare(old, fresh.Pair.Epoch + 1);
         }
         finally
         {
@@ -127,22 +127,22 @@ public sealed partial class SecondaryReplica
 
     /// <summary>The buffer is at its limit, or others have filled its medium. The volume goes without a last checkpoint until the next one, which is
     /// taken at once. It does not lose its secondary for that.</summary>
-    private async ValueTask<bool> TryGiveUpViewAsync()
+    private async ValueTask<bool> TryDropCheckpointAsync()
     {
         await calls.WaitAsync(CancellationToken.None);
         try
         {
-            if (!HasView || State != ReplicationState.Running)
+            if (!HoldsCheckpoint || State != ReplicationState.Running)
             {
                 return true;
             }
 
-            if (!await pairs.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Viewless)))
+            if (!await rotation.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Viewless)))
             {
                 return false;
             }
 
-            HasView = false;
+            HoldsCheckpoint = false;
             observer.CheckpointWanted(CheckpointReason.BufferFull);
             return true;
         }

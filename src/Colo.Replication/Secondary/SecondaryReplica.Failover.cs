@@ -80,14 +80,14 @@ public sealed partial class SecondaryReplica
         if (commits)
         {
             // The commit changes these grains, and no other replica's map has them.
-            EpochBuffers kept = buffers!;
+            CheckpointBuffers kept = buffers!;
             await (lineage?.RollBackAsync(kept.Copied.SetRanges().Concat(kept.Written.SetRanges())) ?? ValueTask.CompletedTask);
-            await pairs.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
+            await rotation.CommitAsync(new EpochRecord(Epoch, EpochPhase.Committing), taken: null);
             BeginCommit(buffers!);
             return;
         }
 
-        await pairs.CommitAsync(new EpochRecord(Epoch, EpochPhase.Done), taken: null);
+        await rotation.CommitAsync(new EpochRecord(Epoch, EpochPhase.Done), taken: null);
         Promote(next);
     }
 
@@ -96,16 +96,16 @@ public sealed partial class SecondaryReplica
     private string? PromotionRefusal(bool fromBuffers)
     {
         // Started for a resync, but no primary has written yet: the disk still holds what it held.
-        bool isUntouched = awaitsAnnouncement && IsOfOneMoment;
-        return (isResyncTarget || IsMixture) && !isUntouched && !(fromBuffers && HasView)
+        bool isUntouched = awaitsAnnouncement && IsConsistent;
+        return (isResyncTarget || IsPartlyResynced) && !isUntouched && !(fromBuffers && HoldsCheckpoint)
             ? "the secondary disk is being filled: it must not be promoted"
-                + (HasView ? "; LastCheckpoint gives back what it held before" : string.Empty)
-            : fromBuffers && !HasView
+                + (HoldsCheckpoint ? "; LastCheckpoint gives back what it held before" : string.Empty)
+            : fromBuffers && !HoldsCheckpoint
                 ? "it holds no last checkpoint; LatestWrite is what its disk holds"
             : null;
     }
 
-    private void BeginCommit(EpochBuffers buffered)
+    private void BeginCommit(CheckpointBuffers buffered)
     {
         failoverCommit = new FailoverCommit(disk, buffered, view, errors);
         serving = Serving.Committing;
@@ -143,7 +143,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await gate.DrainAsync();
-            if (copied && await commit.TryRecordAsync(pairs, Epoch))
+            if (copied && await commit.TryRecordAsync(rotation, Epoch))
             {
                 Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
                 commit.End(BlockStatus.Ok);
@@ -166,13 +166,13 @@ public sealed partial class SecondaryReplica
     /// <summary>With the gate held: the secondary disk alone is served from here on.</summary>
     private void Promote(ReplicationState next)
     {
-        EpochBuffers? old = buffers;
+        CheckpointBuffers? old = buffers;
         serving = Serving.Promoted;
-        HasView = false;
+        HoldsCheckpoint = false;
         buffers = null;
         failoverCommit = null;
         old?.Ended.TrySetResult();
-        pairs.Drop(old);
+        rotation.Drop(old);
         Enter(next);
     }
 }

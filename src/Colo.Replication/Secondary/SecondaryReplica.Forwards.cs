@@ -106,7 +106,7 @@ public sealed partial class SecondaryReplica
                     ReplicationError.SecondaryDisk, BlockStatus.IoError, $"no write before the lineage is forgotten, which cannot be stored: {range}");
             }
 
-            EpochBuffers current = buffers!;
+            CheckpointBuffers current = buffers!;
             BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(current, range) : BlockStatus.Ok;
             if (copied == BlockStatus.Ok)
             {
@@ -120,7 +120,7 @@ public sealed partial class SecondaryReplica
             if (isResyncTarget)
             {
                 // Being filled comes before being able to go back. A sector that cannot be read is repaired by the write that waits here.
-                if (await TryGiveUpOlderAsync())
+                if (await TryDropOlderContentAsync())
                 {
                     entered = false;
                     continue;
@@ -138,7 +138,7 @@ public sealed partial class SecondaryReplica
             }
 
             // A checkpoint would make room, but it comes after the writes that were sent before it, and so after this one.
-            if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryGiveUpViewAsync())
+            if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryDropCheckpointAsync())
             {
                 return ForwardFailed(
                     ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({current.AllocatedBytes} bytes): no room for {range}");
@@ -158,7 +158,7 @@ public sealed partial class SecondaryReplica
 
     private bool Accepts(ReplicationTarget target) => serving == Serving.Replicating && terms.IsCurrent(target.Term) && !target.IsClosed;
 
-    private bool NeedsCopy(BlockRange range) => HasView && !buffers!.Copied.IsAllSet(range);
+    private bool NeedsCopy(BlockRange range) => HoldsCheckpoint && !buffers!.Copied.IsAllSet(range);
 
     private BlockStatus WriteFailed(BlockRange range, BlockStatus status) =>
         ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");

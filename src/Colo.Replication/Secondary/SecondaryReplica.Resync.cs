@@ -17,10 +17,10 @@ public sealed partial class SecondaryReplica
     private bool ranOutOfSpace;
 
     /// <summary>The secondary disk is being filled: its newest content is not to be promoted until the first checkpoint.</summary>
-    public bool IsFilling => isResyncTarget || IsMixture;
+    public bool IsResyncing => isResyncTarget || IsPartlyResynced;
 
     /// <summary>It is being filled, and what it held before can still be promoted (LastCheckpoint).</summary>
-    public bool HoldsOlder => isResyncTarget && HasView;
+    public bool HoldsOlder => isResyncTarget && HoldsCheckpoint;
 
     /// <summary>A primary has connected, and it is the only one. What failed of an earlier one's copy was answered so, and this one copies it
     /// anew; without this the copy could never be completed again.</summary>
@@ -48,13 +48,13 @@ public sealed partial class SecondaryReplica
                 throw new ReplicationException(ReplicationFault.WrongState, "an announcement is for a started secondary of the same term");
             }
 
-            await lineage.AnnouncedAsync(announcement);
+            await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             if (isResyncTarget && (announcement.IsEqual || ranOutOfSpace))
             {
                 // An equal copy gets no resync that would end the filling; until the next checkpoint it has none to go back to. For a resync, the
                 // older content is given up.
-                await SwapAsync(await pairs.TakeAsync(), announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
+                await SwapAsync(await rotation.TakeAsync(), announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
             }
         }
         finally
@@ -64,10 +64,10 @@ public sealed partial class SecondaryReplica
     }
 
     /// <summary>The disk is of one known moment: worth keeping while it is filled anew.</summary>
-    private bool IsOfOneMoment => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };
+    private bool IsConsistent => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };
 
     /// <summary>The disk holds parts of two moments.</summary>
-    private bool IsMixture => lineage?.Record is { Target.IsNone: false };
+    private bool IsPartlyResynced => lineage?.Record is { Target.IsNone: false };
 
     /// <summary>A primary is to come: it must say what its writes make of this disk.</summary>
     private void ExpectAnnouncement() => awaitsAnnouncement = lineage is not null;
@@ -88,14 +88,14 @@ public sealed partial class SecondaryReplica
     }
 
     /// <summary>No room for the older content: from here on there is none, durably, before anything more is overwritten.</summary>
-    private async ValueTask<bool> TryGiveUpOlderAsync()
+    private async ValueTask<bool> TryDropOlderContentAsync()
     {
         await calls.WaitAsync(CancellationToken.None);
         try
         {
             bool isDue = HoldsOlder && State == ReplicationState.Running;
-            bool isDone = !isDue || await pairs.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Filling));
-            HasView &= !(isDue && isDone);
+            bool isDone = !isDue || await rotation.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Filling));
+            HoldsCheckpoint &= !(isDue && isDone);
             ranOutOfSpace |= isDue && isDone;
             return isDone;
         }
@@ -108,7 +108,7 @@ public sealed partial class SecondaryReplica
     /// <summary>The end of a resync, where one ran: its content is durable on this disk, and is called by its new name.</summary>
     private async ValueTask CompleteResyncAsync()
     {
-        if (!IsMixture)
+        if (!IsPartlyResynced)
         {
             return;
         }
@@ -121,7 +121,7 @@ public sealed partial class SecondaryReplica
 
         try
         {
-            await lineage!.FilledAsync();
+            await lineage!.CompleteResyncAsync();
         }
         catch (IOException e)
         {

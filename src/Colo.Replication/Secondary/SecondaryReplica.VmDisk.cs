@@ -11,24 +11,24 @@ public sealed partial class SecondaryReplica
     /// <summary>What the secondary VM sees: active over hidden over secondary disk. Refuses with Shutdown while there is no such view.</summary>
     public IBlockDevice SecondaryVmDisk { get; }
 
-    private bool HasRoom(EpochBuffers current, long bytes) => current.AllocatedBytes + bytes <= policy.LimitBytes;
+    private bool HasSpace(CheckpointBuffers current, long bytes) => current.AllocatedBytes + bytes <= policy.LimitBytes;
 
     /// <summary>A write of the secondary VM waits at the limit. True if a checkpoint has made room.</summary>
-    private async ValueTask<bool> WaitForRoomAsync(EpochBuffers full)
+    private async ValueTask<bool> WaitForSpaceAsync(CheckpointBuffers full)
     {
         if (DetachesWhenFull)
         {
             return false;
         }
 
-        if (full.TellFull())
+        if (full.ShouldReportFull())
         {
             observer.CheckpointWanted(CheckpointReason.BufferFull);
         }
 
         try
         {
-            await full.Ended.Task.WaitAsync(policy.Patience, time);
+            await full.Ended.Task.WaitAsync(policy.FullTimeout, time);
             return true;
         }
         catch (TimeoutException)
@@ -52,7 +52,7 @@ public sealed partial class SecondaryReplica
             }
 
             await replica.gate.EnterAsync();
-            status = HasView ? await replica.view.ReadAsync(replica.buffers!, offsetBytes, destination) : BlockStatus.Shutdown;
+            status = HoldsCheckpoint ? await replica.view.ReadAsync(replica.buffers!, offsetBytes, destination) : BlockStatus.Shutdown;
             replica.gate.Exit();
             return status;
         }
@@ -73,7 +73,7 @@ public sealed partial class SecondaryReplica
             new(this.CheckDiscard(range.Offset, range.Length));
 
         /// <summary>The buffers are dropped with the machine, so there is nothing to make durable.</summary>
-        public ValueTask<BlockStatus> FlushAsync() => new(HasView ? BlockStatus.Ok : BlockStatus.Shutdown);
+        public ValueTask<BlockStatus> FlushAsync() => new(HoldsCheckpoint ? BlockStatus.Ok : BlockStatus.Shutdown);
 
         public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
         {
@@ -88,21 +88,21 @@ public sealed partial class SecondaryReplica
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-        private bool HasView => replica.serving == Serving.Replicating && replica.HasView;
+        private bool HoldsCheckpoint => replica.serving == Serving.Replicating && replica.HoldsCheckpoint;
 
         private async ValueTask<BlockStatus> WriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
         {
             while (true)
             {
                 await replica.gate.EnterAsync();
-                EpochBuffers? buffers = replica.buffers;
-                if (!HasView || buffers is null)
+                CheckpointBuffers? buffers = replica.buffers;
+                if (!HoldsCheckpoint || buffers is null)
                 {
                     replica.gate.Exit();
                     return BlockStatus.Shutdown;
                 }
 
-                if (zeroes || buffers.Written.IsAllSet(range) || replica.HasRoom(buffers, range.Length))
+                if (zeroes || buffers.Written.IsAllSet(range) || replica.HasSpace(buffers, range.Length))
                 {
                     BlockStatus status = await replica.view.WriteAsync(buffers, range, source, flags, zeroes);
                     replica.gate.Exit();
@@ -110,7 +110,7 @@ public sealed partial class SecondaryReplica
                 }
 
                 replica.gate.Exit();
-                if (!await replica.WaitForRoomAsync(buffers))
+                if (!await replica.WaitForSpaceAsync(buffers))
                 {
                     replica.errors.Report(ReplicationError.ActiveDisk, BlockStatus.NoSpace, $"the buffer is full: no room for {range} in the active disk");
                     return BlockStatus.NoSpace;

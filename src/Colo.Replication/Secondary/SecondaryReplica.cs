@@ -12,7 +12,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     private readonly IBlockDevice disk;
     private readonly BufferPolicy policy;
     private readonly ReplicaLineage? lineage;
-    private readonly FreshBuffers pairs;
+    private readonly BufferRotation rotation;
     private readonly TermGuard terms;
     private readonly TimeProvider time;
     private readonly IReplicationObserver observer;
@@ -26,7 +26,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
 
     /// <summary>Requests pass through this gate. The two fields below change only while it is held and drained.</summary>
     private readonly RequestGate gate = new();
-    private volatile EpochBuffers? buffers;
+    private volatile CheckpointBuffers? buffers;
     private volatile Serving serving;
 
     private Term endedUnder;
@@ -48,7 +48,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         policy = options.Buffer;
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);
         view = new ActiveDisk(disk, errors);
-        pairs = new FreshBuffers(epochs, disk.LengthBytes, errors);
+        rotation = new BufferRotation(epochs, disk.LengthBytes, errors);
         KeepsCheckpoint = options.KeepsCheckpoint;
         SecondaryVmDisk = new VmDevice(this);
         PromotedDisk = new PromotedDevice(this);
@@ -101,7 +101,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     {
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(term);
-        SecondaryReplica replica = new(options, secondaryDisk, epochs, guard, lineage, time, observer ?? SilentObserver.Instance);
+        SecondaryReplica replica = new(options, secondaryDisk, epochs, guard, lineage, time, observer ?? NullObserver.Instance);
         await replica.AdoptAsync();
         return replica;
     }
@@ -123,11 +123,11 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 return;
             }
 
-            EpochBuffers fresh = await pairs.TakeAsync();
-            await pairs.RequireEmptiableAsync(fresh);
+            CheckpointBuffers fresh = await rotation.TakeAsync();
+            await rotation.RequireEmptiableAsync(fresh);
             LatchedError? before = errors.First;
             await SwapAsync(
-                fresh, !filling ? PhaseInSync : IsOfOneMoment ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
+                fresh, !filling ? PhaseInSync : IsConsistent ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
             ExpectAnnouncement();
             errors.ClearIf(before);
             Enter(next);
@@ -154,7 +154,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         serving = Serving.Nothing;
         buffers?.Ended.TrySetResult();
         gate.Release();
-        await pairs.DisposeAsync(buffers);
+        await rotation.DisposeAsync(buffers);
         calls.Release();
     }
 
@@ -162,24 +162,24 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
 
     private async ValueTask AdoptAsync()
     {
-        (EpochRecord record, EpochBuffers? adopted) = await pairs.OpenAsync();
+        (EpochRecord record, CheckpointBuffers? adopted) = await rotation.OpenAsync();
         buffers = adopted;
         endedUnder = terms.Seen;
         ExpectAnnouncement();
         switch (record.Phase)
         {
             case EpochPhase.Replicating or EpochPhase.FillingOverOlder when adopted is not null:
-                (HasView, isResyncTarget) = (true, record.Phase == EpochPhase.FillingOverOlder);
+                (HoldsCheckpoint, isResyncTarget) = (true, record.Phase == EpochPhase.FillingOverOlder);
                 serving = Serving.Replicating;
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Replicating or EpochPhase.Viewless:
                 // The buffers died with the machine, the disk did not: it still holds every write that was flushed.
-                await SwapAsync(await pairs.TakeAsync(), EpochPhase.Viewless);
+                await SwapAsync(await rotation.TakeAsync(), EpochPhase.Viewless);
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Committing when adopted is not null:
-                HasView = true;
+                HoldsCheckpoint = true;
                 BeginCommit(adopted);
                 break;
             case EpochPhase.Committing:

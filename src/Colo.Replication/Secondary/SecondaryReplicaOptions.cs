@@ -20,7 +20,7 @@ public sealed record BufferPolicy
     /// <param name="onFull">What to do at the limit.</param>
     /// <param name="highWaterBytes">Where a checkpoint is asked for; 0: three quarters of the limit.</param>
     /// <param name="patience">How long writes of the secondary VM wait at the limit for a checkpoint; default 5 s.</param>
-    public BufferPolicy(long limitBytes, BufferFullPolicy onFull, long highWaterBytes = 0, TimeSpan? patience = null)
+    public BufferPolicy(long limitBytes, BufferFullPolicy onFull, long highWaterBytes = 0, TimeSpan? fullTimeout = null)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(limitBytes, MinimumLimitBytes);
         ArgumentOutOfRangeException.ThrowIfNegative(highWaterBytes);
@@ -28,7 +28,7 @@ public sealed record BufferPolicy
         LimitBytes = limitBytes;
         OnFull = onFull;
         HighWaterBytes = highWaterBytes == 0 ? limitBytes / 4 * 3 : highWaterBytes;
-        Patience = patience ?? TimeSpan.FromSeconds(5);
+        FullTimeout = fullTimeout ?? TimeSpan.FromSeconds(5);
     }
 
     public long LimitBytes { get; }
@@ -37,5 +37,5 @@ public sealed record BufferPolicy
 
     public BufferFullPolicy OnFull { get; }
 
-    public TimeSpan Patience { get; }
+    public TimeSpan FullTimeout { get; }
 }

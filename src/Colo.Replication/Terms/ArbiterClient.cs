@@ -1,4 +1,5 @@
 using Colo.Contracts;
+
 namespace Colo.Replication;
 
 internal enum RecordOutcome
@@ -21,10 +22,10 @@ internal sealed class ArbiterClient(
     PrimaryReplicaOptions options, IArbiter arbiter, TimeProvider time, IReplicationObserver observer, ReplicaLineage? lineage = null)
 {
     /// <summary>Between two looks whether a change may be recorded yet. Usually that takes milliseconds.</summary>
-    private static readonly TimeSpan FirstLook = TimeSpan.FromMilliseconds(2);
-    private static readonly TimeSpan LastLook = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FirstPollPause = TimeSpan.FromMilliseconds(2);
+    private static readonly TimeSpan LongestPollPause = TimeSpan.FromSeconds(1);
 
-    private readonly SemaphoreSlim one = new(1);
+    private readonly SemaphoreSlim mutex = new(1);
     private VolumeRecord? current;
     private bool uncertain;
     private volatile bool holdsOlderCopy;
@@ -42,7 +43,7 @@ internal sealed class ArbiterClient(
     /// exists by then, so from here on a missing disk is a loss and not a beginning.</summary>
     public async Task<RecordOutcome> ConfirmAsync(CancellationToken token)
     {
-        await one.WaitAsync(token);
+        await mutex.WaitAsync(token);
         try
         {
             for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
@@ -73,7 +74,7 @@ internal sealed class ArbiterClient(
                         record = initialized;
                     }
 
-                    Learn(record);
+                    Remember(record);
                     return IsOurs(record) ? RecordOutcome.Recorded : RecordOutcome.Superseded;
                 }
 
@@ -82,14 +83,14 @@ internal sealed class ArbiterClient(
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     /// <summary>Reads the record once. Superseded only if the arbiter has answered so.</summary>
-    public async Task<RecordOutcome> LookAsync(CancellationToken token)
+    public async Task<RecordOutcome> PollAsync(CancellationToken token)
     {
-        await one.WaitAsync(token);
+        await mutex.WaitAsync(token);
         try
         {
             if (await ReadAsync(token) is not { } record || record.Term < options.Term.Value || IsOurs(record))
@@ -97,20 +98,20 @@ internal sealed class ArbiterClient(
                 return RecordOutcome.Recorded;
             }
 
-            Learn(record);
+            Remember(record);
             return RecordOutcome.Superseded;
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     /// <summary>Records Stale where the record says, or may say, that the secondary can be promoted.</summary>
     /// <param name="may">Asked before each attempt. While it says no, the record stays as it is.</param>
     /// <param name="token">Gives up.</param>
-    public Task<RecordOutcome> SetStaleAsync(Func<bool> may, CancellationToken token) =>
-        ChangeAsync(null, record => record.SecondaryState == SecondaryState.InSync || uncertain, MakeStale, token, may);
+    public Task<RecordOutcome> SetStaleAsync(Func<bool> isAllowed, CancellationToken token) =>
+        ChangeAsync(null, record => record.SecondaryState == SecondaryState.InSync || uncertain, MakeStale, token, isAllowed);
 
     /// <summary>Changes nothing: only tells whether the record names this secondary.</summary>
     public Task<RecordOutcome> CheckSecondaryAsync(string secondary, CancellationToken token) =>
@@ -137,10 +138,10 @@ internal sealed class ArbiterClient(
 
     /// <param name="secondary">Whom the record must name; null: anyone.</param>
     private async Task<RecordOutcome> ChangeAsync(
-        string? secondary, Func<VolumeRecord, bool> isNeeded, Func<VolumeRecord, VolumeRecord> change, CancellationToken token, Func<bool>? may = null)
+        string? secondary, Func<VolumeRecord, bool> isNeeded, Func<VolumeRecord, VolumeRecord> change, CancellationToken token, Func<bool>? isAllowed = null)
     {
-        TimeSpan look = FirstLook;
-        await one.WaitAsync(token);
+        TimeSpan pollPause = FirstPollPause;
+        await mutex.WaitAsync(token);
         try
         {
             for (TimeSpan pause = options.ArbiterRetryFirst; ; pause = Longer(pause))
@@ -160,7 +161,7 @@ internal sealed class ArbiterClient(
                         continue;
                     }
 
-                    Learn(latest);
+                    Remember(latest);
                     if (IsOurs(latest) && latest.Secondary != secondary)
                     {
                         return RecordOutcome.OtherSecondary;
@@ -174,13 +175,13 @@ internal sealed class ArbiterClient(
                     return RecordOutcome.Recorded;
                 }
 
-                if (may?.Invoke() == false)
+                if (isAllowed?.Invoke() == false)
                 {
-                    await Task.Delay(look, time, token);
-                    look = look + look < LastLook ? look + look : LastLook;
-                    if (look == LastLook && await ReadAsync(token) is { } newest && newest != known)
+                    await Task.Delay(pollPause, time, token);
+                    pollPause = pollPause + pollPause < LongestPollPause ? pollPause + pollPause : LongestPollPause;
+                    if (pollPause == LongestPollPause && await ReadAsync(token) is { } newest && newest != known)
                     {
-                        Learn(newest);
+                        Remember(newest);
                     }
 
                     continue;
@@ -196,7 +197,7 @@ internal sealed class ArbiterClient(
                 }
 
                 uncertain = false;
-                Learn(answer.Record);
+                Remember(answer.Record);
                 if (answer.Outcome == ArbiterOutcome.Updated)
                 {
                     return RecordOutcome.Recorded;
@@ -205,13 +206,13 @@ internal sealed class ArbiterClient(
         }
         finally
         {
-            one.Release();
+            mutex.Release();
         }
     }
 
     private bool IsOurs(VolumeRecord record) => record.Term == options.Term.Value && record.Primary == options.Node;
 
-    private void Learn(VolumeRecord record)
+    private void Remember(VolumeRecord record)
     {
         Volatile.Write(ref current, record);
         lineage?.NoteRecorded(record.Content);

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+
 namespace Colo.Replication;
 
 public enum ArbiterOutcome

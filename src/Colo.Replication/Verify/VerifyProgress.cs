@@ -1,4 +1,5 @@
 using Colo.Contracts;
+
 namespace Colo.Replication;
 
 /// <summary>How far a comparison of the two disks is, or how it ended.</summary>

@@ -70,7 +70,7 @@ public sealed class DegradeTests
         Task<BlockStatus> write = pair.Primary.WriteAsync(0, Data).AsTask();
         try
         {
-            await pair.PassTimeUntil(() => pair.Primary.Lack is not null, "the primary reports that another copy should take over");
+            await pair.PassTimeUntil(() => pair.Primary.FailoverReason is not null, "the primary reports that another copy should take over");
             pair.Link.Break("the secondary's agent is restarted");
             int before = pair.Arbiter.Reads;
             await pair.PassTimeUntil(() => pair.Arbiter.Reads >= before + 3, "the primary looks whether the other copy has taken over");
@@ -81,7 +81,7 @@ public sealed class DegradeTests
             disk.SetResult();
         }
 
-        await pair.PassTimeUntil(() => write.IsCompleted && pair.Primary.Lack is null, "the disk answers, so the primary goes on alone");
+        await pair.PassTimeUntil(() => write.IsCompleted && pair.Primary.FailoverReason is null, "the disk answers, so the primary goes on alone");
         (await write).ShouldBe(BlockStatus.Ok);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
@@ -246,7 +246,7 @@ public sealed class DegradeTests
         write.IsCompleted.ShouldBeFalse();
         await pair.PassTimeUntil(() => write.IsCompleted, "the guest's write ends");
         (await write).ShouldBe(BlockStatus.Ok);
-        pair.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.Primary.ServeState.ShouldBe(ServeState.Degraded);
     }
 
     [Fact]
@@ -254,7 +254,7 @@ public sealed class DegradeTests
     {
         await using Pair pair = await RunningAsync();
         pair.Link.Break("connection reset");
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Alone, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
         pair.Primary.GetError(One)!.Message.ShouldContain("connection reset");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }

@@ -324,7 +324,7 @@ public sealed class LineageTests
         refused.Message.ShouldContain("nothing in common");
         pair.Link.SentBytes.ShouldBe(0);
         pair.Link.Log.ShouldNotContain("announce");
-        pair.A.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.A.Primary.ServeState.ShouldBe(ServeState.Degraded);
         await pair.SyncAsync(pair.A, pair.B, AttachMode.Full);
         pair.ShouldBeEqual();
     }
@@ -394,7 +394,7 @@ public sealed class LineageTests
         old.Record = old.Record with { Writes = old.Record.Writes + 100 };
         disk.CopyTo(pair.A.Disk.Content);
         await pair.OpenPrimaryAsync(pair.A, serves: false);
-        await Eventually.TrueAsync(() => pair.A.Primary.Lack == PrimaryReplica.OlderCopy, "it says why");
+        await Eventually.TrueAsync(() => pair.A.Primary.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
         pair.A.Primary.ServeState.ShouldBe(ServeState.Confirming);
         pair.B.Disk.Content.ShouldHold(8 << 20, 4096, 0x52);
     }
@@ -404,10 +404,10 @@ public sealed class LineageTests
     {
         ReplicaLineage secondary = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), LineagePair.LengthBytes, "life");
         GenerationId former = GenerationId.New();
-        await secondary.AnnouncedAsync(From(former, writes: 15));
+        await secondary.AcceptAnnouncementAsync(From(former, writes: 15));
 
-        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AnnouncedAsync(From(former, writes: 13)))).Message.ShouldContain("an old copy was put back");
-        await secondary.AnnouncedAsync(From(GenerationId.New(), writes: 3));
+        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13)))).Message.ShouldContain("an old copy was put back");
+        await secondary.AcceptAnnouncementAsync(From(GenerationId.New(), writes: 3));
 
         static LineageAnnouncement From(GenerationId copy, long writes) =>
             new(new(1), GenerationId.New(), GenerationId.New(), IsEqual: false, "a", writes) { PrimaryCopy = copy };
@@ -436,11 +436,11 @@ public sealed class LineageTests
         async Task FillAsync(ReplicaLineage other, string node)
         {
             LineageAnnouncement told = await a.BeginAttachAsync(AttachPlan.Full, "a", node, other.Report());
-            await other.AnnouncedAsync(told);
+            await other.AcceptAnnouncementAsync(told);
             await a.AnnouncedToPeerAsync();
-            await other.FilledAsync();
+            await other.CompleteResyncAsync();
             (await a.TryEndAsync(a.CurrentAttachment)).ShouldBeTrue();
-            await a.GoAloneAsync([], peerMayHaveLostWrites: false);
+            await a.DegradeAsync([], peerMayHaveLostWrites: false);
         }
     }
 
@@ -475,7 +475,7 @@ public sealed class LineageTests
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link =>
             link.Gate = (op, offset) => op == "write" && offset >= 4 << 20 ? never.Task : Task.CompletedTask);
         await Eventually.TrueAsync(() => pair.B.Disk.Content[3 << 20] == 0x42, "half of it is filled");
-        pair.B.Secondary.IsFilling.ShouldBeTrue();
+        pair.B.Secondary.IsResyncing.ShouldBeTrue();
         await pair.B.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 8 << 20, 0x41);
         await pair.KillAsync(pair.A);
 

@@ -147,7 +147,7 @@ public sealed class PrimaryTests
         link.Fault = (op, offset) => op == "write" && offset >= 512 << 10 ? BlockStatus.IoError : BlockStatus.Ok;
         await pair.Primary.StartAsync(One, link, AttachMode.Full);
         (await pair.Primary.ResyncCompletion).ShouldBeFalse();
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Alone, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Syncing);
         pair.Primary.ResyncProgress!.State.ShouldBe(ResyncState.Interrupted);
         (await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.CheckpointAsync(One)))
@@ -320,7 +320,7 @@ public sealed class PrimaryTests
         refused.Fault.ShouldBe(ReplicationFault.WrongState);
         refused.Message.ShouldContain("the record names node-c as the secondary, not node-b");
         pair.Arbiter.Record.ShouldBe(record);
-        pair.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.Primary.ServeState.ShouldBe(ServeState.Degraded);
     }
 
     [Fact]

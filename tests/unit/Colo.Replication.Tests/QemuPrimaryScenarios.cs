@@ -77,7 +77,7 @@ public sealed class QemuPrimaryScenarios
         await pair.Primary.WriteAsync(0, 4096, 0x55);
         await pair.Primary.StopAsync(One, failover);
         pair.Primary.State.ShouldBe(ReplicationState.Done);
-        pair.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.Primary.ServeState.ShouldBe(ServeState.Degraded);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
         pair.Link.Log.Contains("checkpoint").ShouldBe(!failover);
         await pair.Primary.WriteAsync(0, 4096, 0x56);

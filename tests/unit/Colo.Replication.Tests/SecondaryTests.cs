@@ -45,7 +45,7 @@ public sealed class SecondaryTests
         pair.Secondary.PrimaryConnected();
         await target.WriteAsync(0, 4096, 0x22);
         (await target.CheckpointAsync()).ShouldBe(BlockStatus.Ok);
-        pair.Secondary.IsFilling.ShouldBeFalse();
+        pair.Secondary.IsResyncing.ShouldBeFalse();
     }
 
     [Fact]
@@ -63,7 +63,7 @@ public sealed class SecondaryTests
         }
 
         await pair.Secondary.CheckpointAsync(One);
-        pair.Secondary.IsFilling.ShouldBeFalse();
+        pair.Secondary.IsResyncing.ShouldBeFalse();
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x22);
     }
 
@@ -214,7 +214,7 @@ public sealed class SecondaryTests
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01, buffer: new(1 << 20, BufferFullPolicy.Detach));
         await pair.Primary.WriteAsync(0, 1 << 20, 0x22);
         await pair.Primary.WriteAsync(2 << 20, 4096, 0x22);
-        pair.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.Primary.ServeState.ShouldBe(ServeState.Degraded);
         pair.Secondary.GetError(One)!.Number.ShouldBe(ReplicationError.Backup);
         pair.SecondaryDisk.Content.ShouldHold(2 << 20, 4096, 0x01);
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4 << 20, 0x01);
@@ -285,7 +285,7 @@ public sealed class SecondaryTests
         await using Pair pair = await RunningAsync(fill: 0x01);
         await pair.Primary.WriteAsync(0, 8192, 0x22);
         await using SecondaryReplica again = await pair.OpenSecondaryAsync(pair.Epochs.Reopen(withPairs: false));
-        again.HasView.ShouldBeFalse();
+        again.HoldsCheckpoint.ShouldBeFalse();
         (await Should.ThrowAsync<ReplicationException>(
             async () => await again.StopAsync(One.Next(), failover: true, RecoveryPoint.LastCheckpoint)))
             .Fault.ShouldBe(ReplicationFault.WrongState);
@@ -380,7 +380,7 @@ public sealed class SecondaryTests
         await pair.Secondary.CheckpointAsync(One);
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x22);
         await using SecondaryReplica again = await pair.OpenSecondaryAsync(pair.Epochs.Reopen());
-        again.HasView.ShouldBeTrue();
+        again.HoldsCheckpoint.ShouldBeTrue();
     }
 
     [Fact]

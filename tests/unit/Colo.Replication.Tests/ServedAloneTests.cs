@@ -40,7 +40,7 @@ public sealed class ServedAloneTests
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
         refused.Message.ShouldStartWith("a is refused: it served alone");
         pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
-        pair.B.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.B.Primary.ServeState.ShouldBe(ServeState.Degraded);
         await pair.SyncAsync(pair.B, pair.A, AttachMode.Full);
         pair.ShouldBeEqual();
     }

@@ -129,7 +129,7 @@ public sealed class SevenErrorsTests
         await Task.WhenAny(written, Task.Delay(100));
         goOn.SetResult();
         await written;
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Alone, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
         pair.PrimaryDisk.Content.ShouldHold(4096, 4096, 0x22);
     }
 

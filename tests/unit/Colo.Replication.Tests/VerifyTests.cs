@@ -109,7 +109,7 @@ public sealed class VerifyTests
         await reached.Task;
         await pair.A.Primary.WriteAsync(0, 4096, 0x55);
         (await EndAsync(pair)).State.ShouldNotBe(VerifyState.Completed);
-        pair.A.Primary.ServeState.ShouldBe(ServeState.Alone);
+        pair.A.Primary.ServeState.ShouldBe(ServeState.Degraded);
     }
 
     [Theory]

@@ -28,7 +28,7 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaNews news) : I
     {
         news.ServeStateChanged(next, reason);
         Count($"serve:{serve}->{next}");
-        if (next == ServeState.Alone)
+        if (next == ServeState.Degraded)
         {
             // From here on it reads the record once a second.
             parts.Process.UninformedUntil = parts.Process.Engine.Elapsed;

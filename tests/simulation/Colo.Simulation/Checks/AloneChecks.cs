@@ -23,7 +23,7 @@ internal sealed class AloneChecks(SimWorld world)
         }
 
         Machine machine = parts.Machine;
-        bool isAlone = replica.ServeState == ServeState.Alone;
+        bool isAlone = replica.ServeState == ServeState.Degraded;
         if (isAlone && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } record && record.Term == replica.Term.Value)
         {
             Violated(machine, range, $"the record says {record}");

@@ -88,7 +88,7 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     {
         long epoch = replica.Epoch;
         byte[] buffer = new byte[count * Medium.SectorBytes];
-        if (!replica.HasView || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint) || checkpoint.Epoch != epoch
+        if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint) || checkpoint.Epoch != epoch
             || await replica.SecondaryVmDisk.ReadAsync((long)firstSector * Medium.SectorBytes, buffer) != BlockStatus.Ok
             || replica.Epoch != epoch || world.IsDeadAgent(machine))
         {

@@ -19,7 +19,7 @@ internal static class Schedule
     private static readonly string[] Moments =
     [
         "event:secondary checkpoint", "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Completed", "event:Opened Secondary to be filled anew",
-        "event:Attached Bitmap", "serve:Replicating->Suspended", "serve:Suspended->Alone", "serve:Confirming->Waiting", "action:ReplaceRecord",
+        "event:Attached Bitmap", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Confirming->Waiting", "action:ReplaceRecord",
         "state:secondary Running->Done", "state:secondary Running->Failover", "situation:TakingOver", "action:AttachSecondary", "action:PrepareSecondary",
     ];
 

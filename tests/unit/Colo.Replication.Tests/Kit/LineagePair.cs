@@ -125,7 +125,7 @@ public sealed class LineagePair : IAsyncDisposable
 
     public void LoseLink() => Link.Break("cut");
 
-    public async Task AloneAsync(Node node) => await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Alone, "alone");
+    public async Task AloneAsync(Node node) => await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Degraded, "alone");
 
     /// <summary>SIGKILL: what was written to the lineage's files is there, and nothing is closed in order.</summary>
     public async Task KillAsync(Node node, bool withMachine = false)

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Time.Testing;
 namespace Colo.Replication.Tests;
 
 /// <summary>How fast a resync may go: to its rate, and not at the guest's cost.</summary>
-public sealed class ResyncPaceTests
+public sealed class ResyncThrottleTests
 {
     private const int Chunk = 1 << 20;
 
@@ -13,34 +13,34 @@ public sealed class ResyncPaceTests
     [Fact]
     public void Without_a_guest_and_without_a_rate_nothing_rests()
     {
-        ResyncPace pace = new(() => guestRequests, new(0), time);
+        ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         for (int i = 0; i < 10; i++)
         {
-            pace.RestAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
+            throttle.PauseAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
         }
     }
 
     [Fact]
     public void While_the_guest_writes_it_rests_as_long_as_it_worked_and_goes_on_at_once_when_the_guest_is_still()
     {
-        ResyncPace pace = new(() => guestRequests, new(0), time);
+        ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         for (int i = 0; i < 10; i++)
         {
             guestRequests++;
-            TimeSpan rest = pace.RestAfter(Chunk, Worked(20));
+            TimeSpan rest = throttle.PauseAfter(Chunk, Worked(20));
             rest.ShouldBe(TimeSpan.FromMilliseconds(20));
             time.Advance(rest);
         }
 
-        pace.RestAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
+        throttle.PauseAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
     }
 
     [Fact]
     public void A_chunk_that_a_slow_disk_or_the_guest_held_up_does_not_make_the_rest_longer_than_its_bound()
     {
-        ResyncPace pace = new(() => guestRequests, new(0), time);
+        ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         guestRequests++;
-        pace.RestAfter(Chunk, Worked(5000)).ShouldBe(TimeSpan.FromMilliseconds(50));
+        throttle.PauseAfter(Chunk, Worked(5000)).ShouldBe(TimeSpan.FromMilliseconds(50));
     }
 
     [Theory]
@@ -49,13 +49,13 @@ public sealed class ResyncPaceTests
     public void It_keeps_to_its_rate_over_time_whatever_a_chunk_costs(int workMilliseconds)
     {
         const long rate = 16 * Chunk;
-        ResyncPace pace = new(() => guestRequests, new(rate), time);
+        ResyncThrottle throttle = new(() => guestRequests, new(rate), time);
         long start = time.GetTimestamp();
         const int chunks = 160;
         for (int i = 0; i < chunks; i++)
         {
             guestRequests += i % 2;
-            time.Advance(pace.RestAfter(Chunk, Worked(workMilliseconds)));
+            time.Advance(throttle.PauseAfter(Chunk, Worked(workMilliseconds)));
         }
 
         double seconds = time.GetElapsedTime(start).TotalSeconds;
@@ -66,16 +66,16 @@ public sealed class ResyncPaceTests
     public async Task Another_limit_ends_a_rest_and_counts_from_then_on()
     {
         ResyncLimit limit = new(1);
-        ResyncPace pace = new(() => guestRequests, limit, time);
-        ValueTask resting = pace.KeepAsync(Chunk, Worked(20), CancellationToken.None);
+        ResyncThrottle throttle = new(() => guestRequests, limit, time);
+        ValueTask resting = throttle.PauseAsync(Chunk, Worked(20), CancellationToken.None);
         resting.IsCompleted.ShouldBeFalse();
 
         limit.BytesPerSecond = 0;
         await resting;
 
-        pace.RestAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
+        throttle.PauseAfter(Chunk, Worked(20)).ShouldBe(TimeSpan.Zero);
         limit.BytesPerSecond = 2 * Chunk;
-        pace.RestAfter(Chunk, TimeSpan.Zero).ShouldBe(TimeSpan.FromMilliseconds(500));
+        throttle.PauseAfter(Chunk, TimeSpan.Zero).ShouldBe(TimeSpan.FromMilliseconds(500));
     }
 
     private TimeSpan Worked(int milliseconds)

@@ -7,13 +7,13 @@ namespace Colo.Replication;
 /// <param name="guestRequests">How many the guest has made so far.</param>
 /// <param name="limit">Of the primary.</param>
 /// <param name="time">The replica's.</param>
-internal sealed class ResyncPace(Func<long> guestRequests, ResyncLimit limit, TimeProvider time)
+internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit, TimeProvider time)
 {
     /// <summary>A chunk that took longer was held up by the guest itself, or by a slow disk: more rest would not help.</summary>
-    private static readonly TimeSpan LongestRest = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Task.Delay takes no more than 49 days. Somebody who sets a limit of bytes waits longer for a chunk.</summary>
-    private static readonly TimeSpan LongestRestForLimit = TimeSpan.FromDays(30);
+    private static readonly TimeSpan LongestPauseForLimit = TimeSpan.FromDays(30);
 
     private readonly Lock counting = new();
     private long countedRate = limit.BytesPerSecond;
@@ -25,28 +25,28 @@ internal sealed class ResyncPace(Func<long> guestRequests, ResyncLimit limit, Ti
     /// <param name="bytes">Sent since the last call. Zeroes do not count.</param>
     /// <param name="worked">How long the chunk took.</param>
     /// <param name="stopped">Ends the rest.</param>
-    public async ValueTask KeepAsync(long bytes, TimeSpan worked, CancellationToken stopped)
+    public async ValueTask PauseAsync(long bytes, TimeSpan worked, CancellationToken stopped)
     {
         // Read before the limit is: a change in between ends the rest at once.
         Task changed = limit.Changed;
-        TimeSpan rest = RestAfter(bytes, worked);
-        if (rest > TimeSpan.Zero)
+        TimeSpan pause = PauseAfter(bytes, worked);
+        if (pause > TimeSpan.Zero)
         {
             using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(stopped);
-            await Task.WhenAny(Task.Delay(rest, time, end.Token), changed);
+            await Task.WhenAny(Task.Delay(pause, time, end.Token), changed);
             await end.CancelAsync();
         }
     }
 
     /// <summary>How long the worker that has just copied so many bytes does nothing.</summary>
-    internal TimeSpan RestAfter(long bytes, TimeSpan worked)
+    internal TimeSpan PauseAfter(long bytes, TimeSpan worked)
     {
-        TimeSpan forGuest = RestForGuest(worked);
-        TimeSpan forLimit = RestForLimit(bytes);
+        TimeSpan forGuest = PauseForGuest(worked);
+        TimeSpan forLimit = PauseForLimit(bytes);
         return forLimit > forGuest ? forLimit : forGuest;
     }
 
-    private TimeSpan RestForLimit(long bytes)
+    private TimeSpan PauseForLimit(long bytes)
     {
         lock (counting)
         {
@@ -63,16 +63,16 @@ internal sealed class ResyncPace(Func<long> guestRequests, ResyncLimit limit, Ti
                 return TimeSpan.Zero;
             }
 
-            TimeSpan rest = TimeSpan.FromSeconds((double)countedBytes / rate) - time.GetElapsedTime(countedSince);
-            return rest < LongestRestForLimit ? rest : LongestRestForLimit;
+            TimeSpan pause = TimeSpan.FromSeconds((double)countedBytes / rate) - time.GetElapsedTime(countedSince);
+            return pause < LongestPauseForLimit ? pause : LongestPauseForLimit;
         }
     }
 
-    private TimeSpan RestForGuest(TimeSpan worked)
+    private TimeSpan PauseForGuest(TimeSpan worked)
     {
         long requests = guestRequests();
         return Interlocked.Exchange(ref seen, requests) == requests ? TimeSpan.Zero
-            : worked < LongestRest ? worked : LongestRest;
+            : worked < LongestPause ? worked : LongestPause;
     }
 }
 

@@ -6,13 +6,13 @@ namespace Colo.Replication;
 /// The hidden and the active disk of one epoch, and in memory which grains each of them holds. Bits are set, never cleared: an epoch
 /// ends by dropping the whole.
 /// </summary>
-internal sealed class EpochBuffers
+internal sealed class CheckpointBuffers
 {
-    private int highWaterTold;
-    private int fullTold;
+    private int highWaterReported;
+    private int fullReported;
     private long reservedBytes;
 
-    private EpochBuffers(EpochOverlays pair)
+    private CheckpointBuffers(EpochOverlays pair)
     {
         Pair = pair;
         Copied = new DirtyBitmap(pair.Hidden.LengthBytes, pair.Hidden.GrainBytes);
@@ -42,12 +42,12 @@ internal sealed class EpochBuffers
 
     public long AllocatedBytes => Hidden.AllocatedBytes + Active.AllocatedBytes;
 
-    public static EpochBuffers Fresh(EpochOverlays pair) => new(pair);
+    public static CheckpointBuffers Fresh(EpochOverlays pair) => new(pair);
 
     /// <summary>What a previous process left: the overlays' own mapping says which grains they hold.</summary>
-    public static async ValueTask<EpochBuffers> AdoptAsync(EpochOverlays pair)
+    public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair)
     {
-        EpochBuffers buffers = new(pair);
+        CheckpointBuffers buffers = new(pair);
         await MarkAsync(pair.Hidden, buffers.Copied);
         await MarkAsync(pair.Active, buffers.Written);
         return buffers;
@@ -70,9 +70,9 @@ internal sealed class EpochBuffers
     public void EndReservation(long bytes) => Interlocked.Add(ref reservedBytes, -bytes);
 
     /// <summary>True the first time in this epoch.</summary>
-    public bool TellHighWater() => Interlocked.Exchange(ref highWaterTold, 1) == 0;
+    public bool ShouldReportHighWater() => Interlocked.Exchange(ref highWaterReported, 1) == 0;
 
-    public bool TellFull() => Interlocked.Exchange(ref fullTold, 1) == 0;
+    public bool ShouldReportFull() => Interlocked.Exchange(ref fullReported, 1) == 0;
 
     private static async ValueTask MarkAsync(IOverlayDevice overlay, DirtyBitmap held)
     {

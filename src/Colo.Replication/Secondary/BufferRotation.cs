@@ -6,21 +6,21 @@ namespace Colo.Replication;
 /// Has the next pair of buffers ready before it is needed, and drops the old one behind the checkpoint's back: what makes a checkpoint
 /// O(1). Owns every pair that is not in use.
 /// </summary>
-internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLatch errors)
+internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorLatch errors)
 {
     private long nextEpoch = 1;
-    private Task<EpochBuffers>? prepared;
+    private Task<CheckpointBuffers>? prepared;
     private Task dropping = Task.CompletedTask;
     private bool isClosed;
 
     /// <summary>The record, and the pair it names, adopted; null where that pair is not there or does not count.</summary>
-    public async ValueTask<(EpochRecord Record, EpochBuffers? Adopted)> OpenAsync()
+    public async ValueTask<(EpochRecord Record, CheckpointBuffers? Adopted)> OpenAsync()
     {
         EpochRecord record = await store.ReadAsync();
         nextEpoch = record.Epoch + 1;
         bool counts = record.Phase is EpochPhase.Replicating or EpochPhase.Committing or EpochPhase.FillingOverOlder;
         EpochOverlays? pair = await store.OpenAsync(counts ? record.Epoch : 0);
-        EpochBuffers? adopted = pair is null ? null : await EpochBuffers.AdoptAsync(pair);
+        CheckpointBuffers? adopted = pair is null ? null : await CheckpointBuffers.AdoptAsync(pair);
         if (adopted is not null)
         {
             RequireLength(adopted);
@@ -36,7 +36,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
     }
 
     /// <summary>The next pair, fresh; waits where it is not ready yet. Error 6 is latched where it cannot be made.</summary>
-    public async ValueTask<EpochBuffers> TakeAsync()
+    public async ValueTask<CheckpointBuffers> TakeAsync()
     {
         RequireOpen();
         if (prepared is null or { IsFaulted: true })
@@ -47,7 +47,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
 
         try
         {
-            EpochBuffers fresh = await prepared;
+            CheckpointBuffers fresh = await prepared;
             RequireLength(fresh);
             return fresh;
         }
@@ -58,7 +58,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
         }
     }
 
-    public async ValueTask RequireEmptiableAsync(EpochBuffers fresh)
+    public async ValueTask RequireEmptiableAsync(CheckpointBuffers fresh)
     {
         BlockStatus hidden = await fresh.Hidden.MakeEmptyAsync();
         BlockStatus active = await fresh.Active.MakeEmptyAsync();
@@ -72,7 +72,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
     /// <param name="taken">The fresh pair that it names and that the caller owns from now on; null where it names the present one.</param>
     /// <exception cref="ReplicationException">it was not recorded; error 6 is latched. The pair is still the next one, unless its files are
     /// gone: then the next one is made anew.</exception>
-    public async ValueTask CommitAsync(EpochRecord record, EpochBuffers? taken)
+    public async ValueTask CommitAsync(EpochRecord record, CheckpointBuffers? taken)
     {
         RequireOpen();
         try
@@ -112,7 +112,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
         }
     }
 
-    public void Drop(EpochBuffers? old)
+    public void Drop(CheckpointBuffers? old)
     {
         if (old is not null)
         {
@@ -120,7 +120,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
         }
     }
 
-    public void DropAndPrepare(EpochBuffers? old, long epoch)
+    public void DropAndPrepare(CheckpointBuffers? old, long epoch)
     {
         Drop(old);
         nextEpoch = epoch;
@@ -128,7 +128,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
     }
 
     /// <summary>Closes what is open; the files stay for the next process to adopt or remove.</summary>
-    public async ValueTask DisposeAsync(EpochBuffers? inUse)
+    public async ValueTask DisposeAsync(CheckpointBuffers? inUse)
     {
         isClosed = true;
         await dropping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -156,16 +156,16 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
         }
     }
 
-    private static async ValueTask CloseAsync(EpochBuffers buffers)
+    private static async ValueTask CloseAsync(CheckpointBuffers buffers)
     {
         await buffers.Hidden.DisposeAsync();
         await buffers.Active.DisposeAsync();
     }
 
-    private Task<EpochBuffers> PrepareAsync(long epoch) =>
-        Task.Run(async () => EpochBuffers.Fresh(await store.PrepareAsync(epoch)));
+    private Task<CheckpointBuffers> PrepareAsync(long epoch) =>
+        Task.Run(async () => CheckpointBuffers.Fresh(await store.PrepareAsync(epoch)));
 
-    private async Task DropAsync(Task before, EpochBuffers old)
+    private async Task DropAsync(Task before, CheckpointBuffers old)
     {
         await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await Task.Yield();
@@ -180,7 +180,7 @@ internal sealed class FreshBuffers(IEpochStore store, long lengthBytes, ErrorLat
         }
     }
 
-    private void RequireLength(EpochBuffers buffers)
+    private void RequireLength(CheckpointBuffers buffers)
     {
         if (buffers.Hidden.LengthBytes != lengthBytes || buffers.Active.LengthBytes != lengthBytes)
         {
