@@ -15,7 +15,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private readonly NbdClientOptions options;
     private readonly RequestPipeline pipeline;
     private readonly byte[] receiveBuffer;
-    private readonly CancellationTokenSource lifetime = new();
     private readonly TaskCompletionSource<NbdExportInfo> opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock stateGate = new();
@@ -23,7 +22,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private ClientTransport? transport;
     private volatile bool hangs;
     private int disposed;
-    private long reconnects;
 
     public ConnectionLoop(NbdClientOptions options, RequestPipeline pipeline)
     {
@@ -37,8 +35,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
 
     public NbdClientException? LastError { get; private set; }
 
-    public long Reconnects => Interlocked.Read(ref reconnects);
-
     public async Task<NbdExportInfo> StartAsync(CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
@@ -50,7 +46,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         catch
         {
             await finished.Task;
-            lifetime.Dispose();
             throw;
         }
     }
@@ -64,7 +59,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
 
         pipeline.BeginClose();
-        await lifetime.CancelAsync();
         try
         {
             await finished.Task.WaitAsync(CloseGrace, options.TimeProvider);
@@ -79,8 +73,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         {
             Enter(NbdClientEvent.Disposed, reason: null);
         }
-
-        lifetime.Dispose();
     }
 
     private bool IsDisposed => Volatile.Read(ref disposed) != 0;
@@ -94,7 +86,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
             NbdClientLog.Connected(options.Logger, options.Endpoint, export.SizeBytes, export.Flags);
             StartHangTimer();
             opened.SetResult(export);
-            Live(export);
+            Transmit(export);
         }
         catch (Exception e) when (!opened.Task.IsCompleted)
         {
@@ -119,49 +111,22 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
     }
 
-    /// <summary>From the first handshake to the end.</summary>
-    private void Live(NbdExportInfo export)
+    private void Transmit(NbdExportInfo export)
     {
-        int attempts = 0;
-        long lostAt = 0;
-        while (true)
+        NbdClientException lost = ReceiveUntilLost(export);
+        LastError = lost;
+        int inFlight = pipeline.Snapshot().InFlight;
+        pipeline.Detach();
+        transport!.Dispose();
+        if (IsDisposed)
         {
-            NbdClientException lost = ReceiveUntilLost(export, out bool hasAnswered);
-            if (hasAnswered || lostAt == 0)
-            {
-                attempts = 0;
-                lostAt = options.TimeProvider.GetTimestamp();
-            }
-
-            LastError = lost;
-            int inFlight = pipeline.Snapshot(0).InFlight;
-            pipeline.Detach();
-            transport!.Dispose();
-            if (IsDisposed)
-            {
-                pipeline.Close(BlockStatus.Shutdown);
-                Enter(NbdClientEvent.Disposed, lost);
-                return;
-            }
-
-            NbdClientLog.ConnectionLost(options.Logger, options.Endpoint, inFlight, lost.Kind, lost);
-            if (lost.IsFinal || options.Reconnect.MaxAttempts == 0)
-            {
-                GiveUp(lost);
-                return;
-            }
-
-            Enter(NbdClientEvent.ConnectionLost, lost);
-            if (!TryReconnect(export, lostAt, ref attempts, out NbdExportInfo? again))
-            {
-                return;
-            }
-
-            export = again!;
-            Interlocked.Increment(ref reconnects);
-            Enter(NbdClientEvent.HandshakeDone, reason: null);
-            NbdClientLog.Connected(options.Logger, options.Endpoint, export.SizeBytes, export.Flags);
+            pipeline.Close(BlockStatus.Shutdown);
+            Enter(NbdClientEvent.Disposed, lost);
+            return;
         }
+
+        NbdClientLog.ConnectionLost(options.Logger, options.Endpoint, inFlight, lost.Kind, lost);
+        GiveUp(lost);
     }
 
     private NbdExportInfo Open(CancellationToken cancellationToken)
@@ -172,10 +137,9 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         return deadline.Run(() => ClientHandshake.Begin(fresh, options).Go());
     }
 
-    private NbdClientException ReceiveUntilLost(NbdExportInfo export, out bool hasAnswered)
+    private NbdClientException ReceiveUntilLost(NbdExportInfo export)
     {
         ReplyReceiver receiver = new(pipeline, export, options, receiveBuffer);
-        hangs = false;
         pipeline.Attach(transport!, export.ExtendedHeaders);
         try
         {
@@ -192,7 +156,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
         finally
         {
-            hasAnswered = receiver.HasAnswered;
             transport!.Abort();
         }
     }
@@ -201,64 +164,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         IsDisposed ? new(NbdClientErrorKind.Closed, $"{options.Endpoint}: closed by its owner", inner)
         : hangs ? new(NbdClientErrorKind.Timeout, $"{options.Endpoint}: no reply within {options.RequestTimeout}", inner)
         : new(NbdClientErrorKind.Unreachable, $"{options.Endpoint}: {message}", inner);
-
-    private bool TryReconnect(NbdExportInfo before, long lostAt, ref int attempts, out NbdExportInfo? again)
-    {
-        ReconnectPolicy policy = options.Reconnect;
-        again = null;
-        while (true)
-        {
-            if (attempts >= policy.MaxAttempts || options.TimeProvider.GetElapsedTime(lostAt) >= policy.Deadline)
-            {
-                GiveUp(LastError!);
-                return false;
-            }
-
-            try
-            {
-                WaitBefore(attempts++);
-                again = Open(lifetime.Token);
-                if (before.DifferenceTo(again) is { } difference)
-                {
-                    throw new NbdClientException(
-                        NbdClientErrorKind.ExportChanged, $"{options.Endpoint}: after the reconnect {difference}");
-                }
-
-                return true;
-            }
-            catch (NbdClientException e)
-            {
-                transport!.Dispose();
-                LastError = e;
-                NbdClientLog.AttemptFailed(options.Logger, attempts, options.Endpoint, e.Message);
-
-                // A server that is only starting may refuse or garble; another disk stays another disk.
-                if (e.Kind == NbdClientErrorKind.ExportChanged)
-                {
-                    GiveUp(e);
-                    return false;
-                }
-            }
-            catch (OperationCanceledException)
-            {
-                transport!.Dispose();
-                pipeline.Close(BlockStatus.Shutdown);
-                Enter(NbdClientEvent.Disposed, LastError);
-                return false;
-            }
-        }
-    }
-
-    /// <summary>The first attempt comes at once, then after a growing, partly random while.</summary>
-    private void WaitBefore(int attempt)
-    {
-        lifetime.Token.ThrowIfCancellationRequested();
-        if (attempt > 0)
-        {
-            TimeSpan delay = options.Reconnect.DelayBefore(attempt - 1, Random.Shared.NextDouble());
-            Task.Delay(delay, options.TimeProvider, lifetime.Token).GetAwaiter().GetResult();
-        }
-    }
 
     private void GiveUp(NbdClientException reason)
     {

@@ -33,11 +33,7 @@ public static class NbdClient
             {
                 using ClientTransport transport = new(options);
                 using HandshakeDeadline deadline = new(transport, options, cancellationToken);
-                return deadline.Run(() =>
-                {
-                    T answer = question(ClientHandshake.Begin(transport, options));
-                    return answer;
-                });
+                return deadline.Run(() => question(ClientHandshake.Begin(transport, options)));
             },
             cancellationToken,
             TaskCreationOptions.LongRunning,

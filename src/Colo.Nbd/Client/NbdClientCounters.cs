@@ -1,22 +1,9 @@
 namespace Colo.Nbd.Client;
 
-/// <summary>A snapshot for metrics; the totals only grow.</summary>
-/// <param name="Requests">Requests handed over, pieces of a split one counted each.</param>
-/// <param name="BytesRead">Payload of reads answered Ok.</param>
-/// <param name="BytesWritten">Payload of writes handed over.</param>
-/// <param name="Errors">Requests answered with anything but Ok.</param>
-/// <param name="Sends">Calls into the socket that sent: below <paramref name="Requests"/> when bursts are batched.</param>
-/// <param name="Reconnects">Connections made after the first.</param>
-/// <param name="InFlight">Requests on the wire now.</param>
-/// <param name="Waiting">Requests waiting for a place on the wire, or for a reconnect.</param>
-/// <param name="OldestInFlight">Age of the oldest request on the wire; zero where there is none.</param>
-public readonly record struct NbdClientCounters(
-    long Requests,
-    long BytesRead,
-    long BytesWritten,
-    long Errors,
-    long Sends,
-    long Reconnects,
-    int InFlight,
-    int Waiting,
-    TimeSpan OldestInFlight);
+/// <param name="Requests">Total submitted. Each piece of a split request counts.</param>
+/// <param name="Errors">Total of failed requests.</param>
+/// <param name="Sends">Total of socket sends. One send can carry many requests.</param>
+/// <param name="InFlight">Requests that await their reply.</param>
+/// <param name="Waiting">Requests that are not sent yet.</param>
+/// <param name="OldestInFlight">Age of the oldest request in flight, or zero.</param>
+public readonly record struct NbdClientCounters(long Requests, long Errors, long Sends, int InFlight, int Waiting, TimeSpan OldestInFlight);

@@ -22,7 +22,6 @@ public sealed class NbdClientDevice : IBlockDevice
     private readonly int maxPayloadBytes;
     private readonly long maxEffectBytes;
     private readonly uint alignmentMask;
-    private readonly NbdCommandFlags readFlags;
 
     private NbdClientDevice(NbdClientOptions options, RequestPipeline pipeline, ConnectionLoop loop, NbdExportInfo export)
     {
@@ -32,9 +31,6 @@ public sealed class NbdClientDevice : IBlockDevice
         LengthBytes = (long)export.SizeBytes & ~(long)alignmentMask;
         maxPayloadBytes = (int)(Math.Min((uint)options.MaxPayloadBytes, export.MaximumPayloadBytes) & ~alignmentMask);
         maxEffectBytes = export.ExtendedHeaders ? long.MaxValue : MaxCompactLengthBytes;
-        readFlags = options.DontFragmentReads && Has(NbdTransmissionFlags.SendDf) && export.StructuredReplies
-            ? NbdCommandFlags.Df
-            : NbdCommandFlags.None;
         Capabilities = new DeviceCapabilities(
             IsReadOnly: Has(NbdTransmissionFlags.ReadOnly),
             CanDiscard: Has(NbdTransmissionFlags.SendTrim),
@@ -72,7 +68,7 @@ public sealed class NbdClientDevice : IBlockDevice
     /// <summary>Sends what other threads have gathered in an <see cref="IoBatch"/> that has not ended yet.</summary>
     public void Push() => pipeline.FlushBatch();
 
-    public NbdClientCounters Counters => pipeline.Snapshot(loop.Reconnects);
+    public NbdClientCounters Counters => pipeline.Snapshot();
 
     /// <summary>Connects and negotiates.</summary>
     /// <exception cref="NbdClientException">no connection, or no agreement; its kind says why.</exception>
@@ -95,7 +91,7 @@ public sealed class NbdClientDevice : IBlockDevice
 
         if (destination.Length <= maxPayloadBytes && destination.Length > 0)
         {
-            PendingRequest request = pipeline.Rent(NbdCommand.Read, readFlags, offsetBytes, destination.Length);
+            PendingRequest request = pipeline.Rent(NbdCommand.Read, NbdCommandFlags.None, offsetBytes, destination.Length);
             request.Destination = destination;
             return pipeline.Submit(request);
         }
@@ -174,19 +170,6 @@ public sealed class NbdClientDevice : IBlockDevice
         Has(NbdTransmissionFlags.SendFlush)
             ? pipeline.Submit(pipeline.Rent(NbdCommand.Flush, NbdCommandFlags.None, 0, 0))
             : new(pipeline.ClosedStatus);
-
-    /// <summary>Asks the server to have the range at hand (NBD_CMD_CACHE).</summary>
-    public ValueTask<BlockStatus> CacheAsync(BlockRange range)
-    {
-        if (!IsInside(range.Offset, range.Length) || !IsAligned(range.Offset, range.Length))
-        {
-            return new(BlockStatus.InvalidArgument);
-        }
-
-        return !Has(NbdTransmissionFlags.SendCache) ? new(BlockStatus.NotSupported)
-            : range.IsEmpty ? new(BlockStatus.Ok)
-            : SubmitEffect(NbdCommand.Cache, NbdCommandFlags.None, range);
-    }
 
     /// <summary>
     /// Ends epoch <paramref name="epoch"/> on the server, in order: it covers every request submitted before this call and none

@@ -29,9 +29,6 @@ public enum NbdClientErrorKind
     /// <summary>Handshake or a request took longer than allowed.</summary>
     Timeout,
 
-    /// <summary>After a reconnect it is another disk.</summary>
-    ExportChanged,
-
     /// <summary>Disposed by its owner.</summary>
     Closed,
 
@@ -52,7 +49,4 @@ public sealed class NbdClientException : Exception
 
     /// <summary>The server's option reply, where it refused.</summary>
     public NbdOptionReply? Refusal { get; }
-
-    /// <summary>The peer breaks the protocol or is not what we were promised: trying again cannot help.</summary>
-    internal bool IsFinal => Kind is not (NbdClientErrorKind.Unreachable or NbdClientErrorKind.Timeout);
 }

@@ -14,9 +14,6 @@ internal static partial class NbdClientLog
     public static partial void ConnectionLost(
         ILogger logger, NbdEndpoint endpoint, int inFlight, NbdClientErrorKind kind, Exception reason);
 
-    [LoggerMessage(2202, LogLevel.Warning, "Attempt {Attempt} to reconnect to {Endpoint} failed: {Reason}")]
-    public static partial void AttemptFailed(ILogger logger, int attempt, NbdEndpoint endpoint, string reason);
-
     [LoggerMessage(2203, LogLevel.Error, "Gave up {Endpoint}; its requests fail from now on")]
     public static partial void GivenUp(ILogger logger, NbdEndpoint endpoint, Exception reason);
 

@@ -42,11 +42,6 @@ public sealed record NbdClientOptions
     /// <summary>colo:checkpoint, for <see cref="NbdClientDevice.CheckpointAsync"/>.</summary>
     public bool RequestCheckpoint { get; init; }
 
-    /// <summary>Reads carry DF where the server knows it: one data chunk or EOVERFLOW.</summary>
-    public bool DontFragmentReads { get; init; }
-
-    public ReconnectPolicy Reconnect { get; init; } = ReconnectPolicy.None;
-
     /// <summary>A request this old without its reply means that the connection is lost; null: a slow server may take for ever.</summary>
     public TimeSpan? RequestTimeout { get; init; }
 
@@ -85,8 +80,6 @@ public sealed record NbdClientOptions
         {
             throw new ArgumentException($"{nameof(PeerSilence)} must be {TcpSilence.Shortest.TotalSeconds} s or more");
         }
-
-        Reconnect.Validate();
     }
 
     private static void CheckRange(int value, int minimum, int maximum, string name)

@@ -8,9 +8,6 @@ public enum NbdClientState
 
     Connected,
 
-    /// <summary>Lost; requests wait while it is tried again.</summary>
-    Reconnecting,
-
     /// <summary>Given up; every request answers <c>IoError</c>.</summary>
     Failed,
 
@@ -22,7 +19,6 @@ public enum NbdClientState
 internal enum NbdClientEvent
 {
     HandshakeDone,
-    ConnectionLost,
     GivenUp,
     Disposed,
 }
@@ -42,10 +38,8 @@ internal static class NbdClientTransitions
 {
     public static NbdClientState Next(NbdClientState state, NbdClientEvent happened) => (state, happened) switch
     {
-        (NbdClientState.Connecting or NbdClientState.Reconnecting, NbdClientEvent.HandshakeDone) => NbdClientState.Connected,
-        (NbdClientState.Connected, NbdClientEvent.ConnectionLost) => NbdClientState.Reconnecting,
-        (NbdClientState.Connecting or NbdClientState.Connected or NbdClientState.Reconnecting, NbdClientEvent.GivenUp) =>
-            NbdClientState.Failed,
+        (NbdClientState.Connecting, NbdClientEvent.HandshakeDone) => NbdClientState.Connected,
+        (NbdClientState.Connecting or NbdClientState.Connected, NbdClientEvent.GivenUp) => NbdClientState.Failed,
         (_, NbdClientEvent.Disposed) => NbdClientState.Closed,
         _ => throw new InvalidOperationException($"NBD client: {happened} in state {state}"),
     };

@@ -34,17 +34,6 @@ public sealed record NbdExportInfo
     public uint? CheckpointId { get; init; }
 
     public bool Tls { get; init; }
-
-    /// <summary>Null, or what makes <paramref name="later"/> (after a reconnect) another disk than this one.</summary>
-    internal string? DifferenceTo(NbdExportInfo later) =>
-        later.SizeBytes != SizeBytes ? $"its size changed from {SizeBytes} to {later.SizeBytes} bytes"
-        : later.Flags != Flags ? $"its flags changed from {Flags} to {later.Flags}"
-        : (later.MinimumBlockBytes, later.MaximumPayloadBytes) != (MinimumBlockBytes, MaximumPayloadBytes)
-            ? "its block size constraints changed"
-        : (later.StructuredReplies, later.ExtendedHeaders, later.BaseAllocationId.HasValue, later.CheckpointId.HasValue)
-            != (StructuredReplies, ExtendedHeaders, BaseAllocationId.HasValue, CheckpointId.HasValue)
-            ? "its protocol features changed"
-        : null;
 }
 
 /// <summary>One line of a server's list of exports.</summary>

@@ -47,9 +47,6 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
 
     public long SentTimestamp { get; set; }
 
-    /// <summary>Sent again after a reconnect and must not pass anything that was sent before it (a flush).</summary>
-    public bool WaitsForAll { get; set; }
-
     /// <summary>What its reply has brought so far.</summary>
     public ReplyProgress Reply { get; } = new();
 
@@ -65,7 +62,6 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
     {
         (Command, Flags, Offset, Length) = (command, flags, offset, length);
         phase = PayloadSent;
-        WaitsForAll = false;
         Reply.Reset();
     }
 
@@ -103,15 +99,6 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
         {
             core.SetResult(answer);
         }
-    }
-
-    /// <summary>Back to before it was sent: the connection is gone, and no sender holds it.</summary>
-    public void Rewind()
-    {
-        phase = PayloadSent;
-        WaitsForAll = Command == NbdCommand.Flush;
-        ForgetExtents();
-        Reply.Reset();
     }
 
     public BlockStatus GetResult(short token)

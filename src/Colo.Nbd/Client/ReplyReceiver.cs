@@ -34,9 +34,6 @@ internal sealed class ReplyReceiver(
         Extents,
     }
 
-    /// <summary>Whether this connection answered anything.</summary>
-    public bool HasAnswered { get; private set; }
-
     /// <summary>Returns when the server closes the connection.</summary>
     /// <exception cref="NbdClientException">the server broke the protocol.</exception>
     /// <exception cref="IOException">the connection failed.</exception>
@@ -130,7 +127,7 @@ internal sealed class ReplyReceiver(
             return;
         }
 
-        Complete(request, status);
+        pipeline.Complete(request, status);
     }
 
     /// <summary>One structured or extended reply chunk. Consumes it, or nothing where more bytes are needed (false).</summary>
@@ -343,13 +340,7 @@ internal sealed class ReplyReceiver(
             throw Unexpected(request, "a reply that ends without all that was asked for");
         }
 
-        Complete(request, reply.Error);
-    }
-
-    private void Complete(PendingRequest request, BlockStatus status)
-    {
-        HasAnswered = true;
-        pipeline.Complete(request, status);
+        pipeline.Complete(request, reply.Error);
     }
 
     /// <returns>Where in the request's buffer the run starts.</returns>

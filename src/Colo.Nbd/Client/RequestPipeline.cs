@@ -33,8 +33,6 @@ internal sealed class RequestPipeline : IBatchSink
     private Thread? remainderThread;
     private bool stopped;
     private long requests;
-    private long bytesRead;
-    private long bytesWritten;
     private long errors;
     private long sends;
     private readonly long[] changeLatencies = new long[LatencyBuckets.Count];
@@ -118,10 +116,6 @@ internal sealed class RequestPipeline : IBatchSink
         {
             errors++;
         }
-        else if (request.Command == NbdCommand.Read)
-        {
-            bytesRead += request.Length;
-        }
 
         request.Answer(status);
     }
@@ -144,7 +138,7 @@ internal sealed class RequestPipeline : IBatchSink
     /// </summary>
     public void Detach()
     {
-        List<PendingRequest> never = [];
+        List<PendingRequest> checkpoints = [];
         lock (gate)
         {
             transport = null;
@@ -159,16 +153,15 @@ internal sealed class RequestPipeline : IBatchSink
         filling.Clear();
         lock (gate)
         {
-            List<PendingRequest> again = table.TakeAll();
-            never.AddRange(again.Where(request => request.Command == NbdCommand.ColoCheckpoint));
-            again.RemoveAll(request => request.Command == NbdCommand.ColoCheckpoint);
-            again.ForEach(request => request.Rewind());
-            again.AddRange(waiting);
+            List<PendingRequest> inFlight = table.TakeAll();
+            checkpoints.AddRange(inFlight.Where(request => request.Command == NbdCommand.ColoCheckpoint));
+            inFlight.RemoveAll(request => request.Command == NbdCommand.ColoCheckpoint);
+            inFlight.AddRange(waiting);
             waiting.Clear();
-            again.ForEach(waiting.Enqueue);
+            inFlight.ForEach(waiting.Enqueue);
         }
 
-        AnswerAll(never, BlockStatus.IoError);
+        AnswerAll(checkpoints, BlockStatus.IoError);
     }
 
     /// <summary>No more requests: what waits, and all that comes, is answered <paramref name="status"/>. Only when detached.</summary>
@@ -206,13 +199,12 @@ internal sealed class RequestPipeline : IBatchSink
         AnswerAll(left, BlockStatus.Shutdown);
     }
 
-    public NbdClientCounters Snapshot(long reconnects)
+    public NbdClientCounters Snapshot()
     {
         lock (gate)
         {
             return new NbdClientCounters(
-                requests, Volatile.Read(ref bytesRead), bytesWritten, Volatile.Read(ref errors), Volatile.Read(ref sends),
-                reconnects, table.Count, waiting.Count, OldestInFlight());
+                requests, Volatile.Read(ref errors), Volatile.Read(ref sends), table.Count, waiting.Count, OldestInFlight());
         }
     }
 
@@ -245,10 +237,6 @@ internal sealed class RequestPipeline : IBatchSink
 
         request.Sequence = sequence++;
         requests++;
-        if (request.Command == NbdCommand.Write)
-        {
-            bytesWritten += request.Length;
-        }
 
         if (waiting.Count == 0 && table.HasFree && transport is not null)
         {
@@ -269,14 +257,8 @@ internal sealed class RequestPipeline : IBatchSink
     private bool FillTable()
     {
         bool any = false;
-        while (transport is not null && table.HasFree && waiting.TryPeek(out PendingRequest? next))
+        while (transport is not null && table.HasFree && waiting.Count > 0)
         {
-            if (next.WaitsForAll && table.Count > 0)
-            {
-                // A flush that is sent again covers the writes that are sent again: they are answered first.
-                break;
-            }
-
             PutOnWire(waiting.Dequeue());
             any = true;
         }

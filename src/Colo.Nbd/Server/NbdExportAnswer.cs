@@ -27,7 +27,4 @@ public sealed class NbdExportAnswer
 
     /// <summary>It exists, but not for this peer or not now (ERR_POLICY): an older term, a secondary, a foreign certificate.</summary>
     public static NbdExportAnswer RefusedByPolicy(string message) => new(null, NbdOptionReply.ErrorPolicy, message);
-
-    /// <summary>It is being shut down (ERR_SHUTDOWN).</summary>
-    public static NbdExportAnswer ShuttingDown(string message) => new(null, NbdOptionReply.ErrorShutdown, message);
 }

@@ -20,11 +20,5 @@ public abstract record NbdListener
     }
 
     /// <summary>TCP; port 0 lets the kernel choose (see <see cref="NbdServer.Endpoints"/>).</summary>
-    public sealed record Tcp(IPEndPoint EndPoint) : NbdListener
-    {
-        public const int DefaultPort = 10809;
-    }
-
-    /// <summary>The sockets that systemd (or whoever follows its protocol) passes from fd 3 on: LISTEN_PID, LISTEN_FDS.</summary>
-    public sealed record Activated : NbdListener;
+    public sealed record Tcp(IPEndPoint EndPoint) : NbdListener;
 }

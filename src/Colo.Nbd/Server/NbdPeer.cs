@@ -11,9 +11,6 @@ public sealed record NbdPeer(string Address, bool IsTls = false, X509Certificate
     /// <summary>Distinguished name of the verified certificate.</summary>
     public string? TlsSubject => Certificate?.Subject;
 
-    /// <summary>Common name of the verified certificate: what an agent's certificate names its node by.</summary>
-    public string? TlsCommonName => Certificate?.GetNameInfo(X509NameType.SimpleName, forIssuer: false);
-
     public override string ToString() => Certificate is null ? Address : $"{Address} ({TlsSubject})";
 }
 

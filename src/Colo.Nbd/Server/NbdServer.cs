@@ -59,7 +59,7 @@ public sealed class NbdServer : IAsyncDisposable
         {
             foreach (NbdListener listener in options.Listeners)
             {
-                listeners.AddRange(ListenerSockets.Open(listener));
+                listeners.Add(ListenerSockets.Open(listener));
             }
         }
         catch

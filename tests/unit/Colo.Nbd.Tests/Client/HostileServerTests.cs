@@ -269,7 +269,7 @@ public class HostileServerTests
             }
         });
         await using NbdClientDevice client = await NbdClientDevice.ConnectAsync(
-            server.Options with { RequestCheckpoint = true, Reconnect = ReconnectPolicy.None });
+            server.Options with { RequestCheckpoint = true });
         ValueTask<BlockStatus> asked;
         ValueTask<BlockStatus> flushed;
         ValueTask<BlockStatus> written;

@@ -224,18 +224,4 @@ public class ReplyTests
 
         extents.ShouldBe([new(new(0, 4096), ExtentKind.Data)]);
     }
-
-    [Fact]
-    public async Task Reads_ask_not_to_be_fragmented_where_that_is_wanted()
-    {
-        await using ScriptedServer server = new(Compact, async connection =>
-        {
-            ScriptedRequest request = await connection.ReadRequestAsync();
-            request.Flags.ShouldBe(NbdCommandFlags.Df);
-            await connection.DataAsync(request, 0, [1], done: true);
-        });
-        await using NbdClientDevice client = await NbdClientDevice.ConnectAsync(server.Options with { DontFragmentReads = true });
-
-        (await client.ReadAsync(0, new byte[1])).ShouldBe(BlockStatus.Ok);
-    }
 }

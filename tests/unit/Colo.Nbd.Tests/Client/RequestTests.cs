@@ -47,7 +47,6 @@ public class RequestTests
             answers.Add(client.CheckpointAsync(42));
             answers.Add(client.WriteAsync(0, new byte[512]));
             answers.Add(client.DiscardAsync(new BlockRange(512, 512)));
-            answers.Add(client.CacheAsync(new BlockRange(0, 512)));
             answers.Add(client.FlushAsync());
             client.Counters.Sends.ShouldBe(0);
         }
@@ -64,7 +63,6 @@ public class RequestTests
             (NbdCommand.ColoCheckpoint, NbdCommandFlags.None, 42ul, 0ul),
             (NbdCommand.Write, NbdCommandFlags.None, 0ul, 512ul),
             (NbdCommand.Trim, NbdCommandFlags.None, 512ul, 512ul),
-            (NbdCommand.Cache, NbdCommandFlags.None, 0ul, 512ul),
             (NbdCommand.Flush, NbdCommandFlags.None, 0ul, 0ul),
         ]);
     }
@@ -97,7 +95,6 @@ public class RequestTests
         (await client.WriteZeroesAsync(new BlockRange(512, 512), RequestFlags.MayUnmap)).ShouldBe(BlockStatus.Ok);
         (await client.WriteZeroesAsync(new BlockRange(512, 512), RequestFlags.FastOnly)).ShouldBe(BlockStatus.NotSupported);
         (await client.DiscardAsync(new BlockRange(0, 512))).ShouldBe(BlockStatus.Ok);
-        (await client.CacheAsync(new BlockRange(0, 512))).ShouldBe(BlockStatus.NotSupported);
         (await client.CheckpointAsync(1)).ShouldBe(BlockStatus.NotSupported);
 
         seen.Select(r => (r.Command, r.Flags, r.Offset)).ShouldBe(

@@ -268,13 +268,6 @@ public sealed class LifetimeTests
             .Message.ShouldContain("BusyPoll");
     }
 
-    [Fact]
-    public async Task Activation_without_passed_sockets_is_a_clear_error()
-    {
-        await using NbdServer server = new(new() { Listeners = [new NbdListener.Activated()] }, new NbdExportTable());
-        (await Should.ThrowAsync<IOException>(() => server.StartAsync())).Message.ShouldContain("LISTEN_PID");
-    }
-
     /// <summary>Its writes wait, and fail when their client is gone.</summary>
     private sealed class SharedDisk : MemoryDisk, IMultiClientDevice, IClientDevice
     {

@@ -49,7 +49,7 @@ public sealed class TlsTests
         client.Error(NbdCommand.Write, 1, (ulong)data.Length, payload: data).ShouldBe(0u);
         client.ReadDisk(1, data.Length).AsSpan().SequenceEqual(data).ShouldBeTrue();
         exports.Last!.IsTls.ShouldBeTrue();
-        exports.Last.TlsCommonName.ShouldBe("node-b");
+        exports.Last.Certificate!.GetNameInfo(X509NameType.SimpleName, forIssuer: false).ShouldBe("node-b");
     }
 
     [Fact]

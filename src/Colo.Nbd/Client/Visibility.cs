@@ -1,4 +1,0 @@
-using System.Runtime.CompilerServices;
-
-// The tables (states, delays) are tested as tables.
-[assembly: InternalsVisibleTo("Colo.Nbd.Tests")]
