@@ -22,28 +22,6 @@ public static class BlockDeviceExtensions
             ? BlockStatus.NotPermitted
             : Check(device, offsetBytes, lengthBytes, BlockStatus.InvalidArgument);
 
-    /// <summary>Fills <paramref name="destination"/> or throws. For set-up and tests; the I/O path looks at the status.</summary>
-    /// <exception cref="BlockIoException"/>
-    public static async Task ReadExactlyAsync(this IBlockDevice device, long offsetBytes, Memory<byte> destination) =>
-        ThrowIfFailed(await device.ReadAsync(offsetBytes, destination), "read", new(offsetBytes, destination.Length));
-
-    /// <exception cref="BlockIoException"/>
-    public static async Task WriteExactlyAsync(
-        this IBlockDevice device, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        ThrowIfFailed(await device.WriteAsync(offsetBytes, source, flags), "write", new(offsetBytes, source.Length));
-
-    /// <exception cref="BlockIoException"/>
-    public static async Task FlushOrThrowAsync(this IBlockDevice device) =>
-        ThrowIfFailed(await device.FlushAsync(), "flush", new(0, device.LengthBytes));
-
-    private static void ThrowIfFailed(BlockStatus status, string request, BlockRange range)
-    {
-        if (status != BlockStatus.Ok)
-        {
-            throw new BlockIoException(status, request, range);
-        }
-    }
-
     private static BlockStatus Check(IBlockDevice device, long offsetBytes, long lengthBytes, BlockStatus pastEnd)
     {
         long mask = device.Capabilities.MinimumBlockBytes - 1;

@@ -46,12 +46,6 @@ public sealed class BufferPool
     /// <summary>Bytes taken from the process, lent or idle.</summary>
     public long HeldBytes => Volatile.Read(ref heldBytes);
 
-    /// <summary>A buffer of exactly <paramref name="lengthBytes"/>, not cleared. Dispose it once, and do not touch it afterwards.</summary>
-    /// <exception cref="BufferPoolExhaustedException">The limit is reached. For callers whose own limits keep them below; others use
-    /// <see cref="RentAsync"/>.</exception>
-    public PooledBuffer Rent(int lengthBytes) =>
-        TryRent(lengthBytes) ?? throw new BufferPoolExhaustedException($"{LentBytes} of {LimitBytes} bytes of buffers are lent");
-
     /// <summary>As <see cref="Rent"/>; null where the limit is reached or others already wait.</summary>
     public PooledBuffer? TryRent(int lengthBytes)
     {

@@ -73,14 +73,6 @@ public sealed class DirtyBitmap
         return range.IsEmpty ? 0 : SetGrains(range.Offset >> grainShift, ((range.End - 1) >> grainShift) + 1);
     }
 
-    /// <summary>Marks the grain at <paramref name="offsetBytes"/>; true for the one caller that newly marked it.</summary>
-    public bool TrySet(long offsetBytes)
-    {
-        Require(new BlockRange(offsetBytes, 1));
-        long grain = offsetBytes >> grainShift;
-        return SetGrains(grain, grain + 1) > 0;
-    }
-
     /// <summary>Unmarks the grains that lie whole within <paramref name="range"/>; returns how many were marked.</summary>
     public long Clear(BlockRange range)
     {
@@ -122,12 +114,24 @@ public sealed class DirtyBitmap
     /// Finds the first run of set grains, at or behind the grain of <paramref name="fromOffsetBytes"/>. The run is whole grains, cut at
     /// the device's end and at <paramref name="maxLengthBytes"/> (at least one grain). Going on from <c>run.End</c> visits every run.
     /// </summary>
-    public bool TryFindSet(long fromOffsetBytes, out BlockRange run, long maxLengthBytes = long.MaxValue) =>
-        TryFind(fromOffsetBytes, set: true, maxLengthBytes, out run);
+    public bool TryFindSet(long fromOffsetBytes, out BlockRange run, long maxLengthBytes = long.MaxValue)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(fromOffsetBytes);
+        long first = fromOffsetBytes >= LengthBytes ? GrainCount : NextGrain(fromOffsetBytes >> grainShift, set: true);
+        if (first >= GrainCount)
+        {
+            run = default;
+            return false;
+        }
 
-    /// <summary>As <see cref="TryFindSet"/>, for grains that are not set.</summary>
-    public bool TryFindClear(long fromOffsetBytes, out BlockRange run, long maxLengthBytes = long.MaxValue) =>
-        TryFind(fromOffsetBytes, set: false, maxLengthBytes, out run);
+        long limit = first + Math.Max(1, maxLengthBytes >> grainShift);
+        long end = Math.Min(NextGrain(first, set: false, Math.Min(limit, GrainCount)), limit);
+
+        // A concurrent change may have taken the grain back; the run is then what was seen: that one grain.
+        end = Math.Max(end, first + 1);
+        run = BlockRange.FromTo(first << grainShift, Math.Min(end << grainShift, LengthBytes));
+        return true;
+    }
 
     /// <summary>All runs of set grains in disk order, as they are when the enumeration reaches them.</summary>
     public IEnumerable<BlockRange> SetRanges()
@@ -202,25 +206,6 @@ public sealed class DirtyBitmap
     }
 
     private static long CountWords(long grainCount) => (grainCount + GrainsPerWord - 1) / GrainsPerWord;
-
-    private bool TryFind(long fromOffsetBytes, bool set, long maxLengthBytes, out BlockRange run)
-    {
-        ArgumentOutOfRangeException.ThrowIfNegative(fromOffsetBytes);
-        long first = fromOffsetBytes >= LengthBytes ? GrainCount : NextGrain(fromOffsetBytes >> grainShift, set);
-        if (first >= GrainCount)
-        {
-            run = default;
-            return false;
-        }
-
-        long limit = first + Math.Max(1, maxLengthBytes >> grainShift);
-        long end = Math.Min(NextGrain(first, !set, Math.Min(limit, GrainCount)), limit);
-
-        // A concurrent change may have taken the grain back; the run is then what was seen: that one grain.
-        end = Math.Max(end, first + 1);
-        run = BlockRange.FromTo(first << grainShift, Math.Min(end << grainShift, LengthBytes));
-        return true;
-    }
 
     /// <summary>The first grain at or behind <paramref name="grain"/> in the wanted state; GrainCount, or
     /// <paramref name="giveUpAt"/> or more, where there is none.</summary>

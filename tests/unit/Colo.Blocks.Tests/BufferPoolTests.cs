@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Colo.Testing;
 
 namespace Colo.Blocks.Tests;
 

@@ -60,16 +60,6 @@ public sealed class DirtyBitmapTests
         DirtyBitmap bitmap = new(0, Grain);
         bitmap.SetAll().ShouldBe(0);
         bitmap.TryFindSet(0, out _).ShouldBeFalse();
-        bitmap.TryFindClear(0, out _).ShouldBeFalse();
-    }
-
-    [Fact]
-    public void TrySet_tells_the_first_caller_only()
-    {
-        DirtyBitmap bitmap = new(10 * Grain, Grain);
-        bitmap.TrySet(Grain + 5).ShouldBeTrue();
-        bitmap.TrySet(Grain).ShouldBeFalse();
-        bitmap.CountSet.ShouldBe(1);
     }
 
     [Fact]
@@ -157,7 +147,7 @@ public sealed class DirtyBitmapTests
             for (int g = 0; g < Grains; g++)
             {
                 long offset = (long)g * Grain;
-                mine += t % 2 == 0 ? (bitmap.TrySet(offset) ? 1 : 0) : bitmap.Set(new BlockRange(offset, Grain));
+                mine += bitmap.Set(new BlockRange(offset, Grain));
             }
 
             return mine;
@@ -200,7 +190,7 @@ public sealed class DirtyBitmapTests
         });
         for (int time = 0; time < 20_000; time++)
         {
-            bitmap.TrySet(0).ShouldBeTrue();
+            bitmap.Set(new BlockRange(0, 1)).ShouldBe(1);
             bitmap.IsSet(0).ShouldBeTrue();
             bitmap.IsAnySet(new BlockRange(0, 1)).ShouldBeTrue();
             bitmap.Clear(new BlockRange(0, Grain)).ShouldBe(1);
@@ -229,11 +219,7 @@ public sealed class DirtyBitmapTests
         {
             bitmap.IsSet((long)g * bitmap.GrainBytes).ShouldBe(model[g]);
             int firstClear = Array.IndexOf(model, false, g);
-            bitmap.TryFindClear((long)g * bitmap.GrainBytes, out BlockRange clear).ShouldBe(firstClear >= 0);
-            if (firstClear >= 0)
-            {
-                clear.Offset.ShouldBe((long)firstClear * bitmap.GrainBytes);
-            }
+            bitmap.IsAllSet(BlockRange.FromTo((long)g * bitmap.GrainBytes, bitmap.LengthBytes)).ShouldBe(firstClear < 0);
         }
     }
 }
