@@ -23,12 +23,6 @@ public sealed class NbdListeners(
     /// <summary>What the kernel can tell in whole seconds.</summary>
     private static readonly TimeSpan ShortestSilence = TimeSpan.FromSeconds(2);
 
-    /// <summary>Room for half-open peers and for a primary that reconnects before its former connection is seen dead.</summary>
-    private const int NbdHeadroom = 64;
-
-    /// <summary>A primary writes on one connection. A verify reads checksums on a second one.</summary>
-    private const int ConnectionsPerSecondary = 2;
-
     /// <summary>QEMU opens up to 16 connections a disk. Twice as many: a guest that reconnects after a cut of the network is not kept out by its own former
     /// connections.</summary>
     private const int ConnectionsPerGuest = 32;
@@ -72,7 +66,6 @@ public sealed class NbdListeners(
             {
                 Listeners = [address.UnixPath is { } path ? new NbdListener.Unix(path) : new NbdListener.Tcp(address.Tcp!)],
                 Tls = certificates.IsEnabled ? Mutual(PeerNames.Replication) : null,
-                MaxConnections = (options.Limits.MaxVolumes * ConnectionsPerSecondary) + NbdHeadroom,
                 MaxConnectionsPerExport = ConnectionsPerTarget,
 
                 // What tells a dead primary from a slow control path: a secondary that has lost its connection says so.
@@ -93,7 +86,6 @@ public sealed class NbdListeners(
                 {
                     Listeners = [new NbdListener.Tcp(ListenAddress.Parse(options.GuestListen).Tcp!)],
                     Tls = options.GuestTlsRequired ? Mutual(PeerNames.Guest) : null,
-                    MaxConnections = (options.Limits.MaxVolumes * ConnectionsPerGuest) + NbdHeadroom,
                     MaxConnectionsPerExport = ConnectionsPerGuest,
                     PeerSilence = GuestSilence,
                     Handshakes = handshakes,

@@ -13,7 +13,7 @@ public sealed class HandshakeLimit(int most = 256)
     /// <summary>The oldest first.</summary>
     private readonly List<Place> places = [];
 
-    private sealed record Place(NbdServer Server, object Origin, Action Abort);
+    private sealed record Place(object Origin, Action Abort);
 
     /// <param name="server">To which the connection belongs.</param>
     /// <param name="origin">The address of the peer; the server, if it listens on a unix socket.</param>
@@ -21,9 +21,9 @@ public sealed class HandshakeLimit(int most = 256)
     /// <param name="abort">Ends this connection if another one takes its place.</param>
     /// <param name="hasReplaced">It replaced another one.</param>
     /// <returns>Call it when the handshake is over, however it ended.</returns>
-    internal Action Enter(NbdServer server, object origin, int mostOfOrigin, Action abort, out bool hasReplaced)
+    internal Action Enter(object origin, int mostOfOrigin, Action abort, out bool hasReplaced)
     {
-        Place entered = new(server, origin, abort);
+        Place entered = new(origin, abort);
         Place? replaced;
         lock (gate)
         {
@@ -37,20 +37,6 @@ public sealed class HandshakeLimit(int most = 256)
         replaced?.Abort();
         hasReplaced = replaced is not null;
         return () => Leave(entered);
-    }
-
-    /// <summary>Makes room in a server whose connections are all taken. False: none of them is in its handshake.</summary>
-    internal bool TryReplaceOldest(NbdServer server)
-    {
-        Place? replaced;
-        lock (gate)
-        {
-            replaced = OldestOfLargest(places.Where(p => p.Server == server));
-            places.Remove(replaced!);
-        }
-
-        replaced?.Abort();
-        return replaced is not null;
     }
 
     private static Place? OldestOfLargest(IEnumerable<Place> of) => of.GroupBy(p => p.Origin).MaxBy(g => g.Count())?.First();

@@ -21,7 +21,7 @@ internal sealed class NbdConnection
     private readonly NbdServerOptions options;
     private readonly INbdExportProvider exports;
     private readonly ILogger logger;
-    private readonly RefusalLog refused;
+    private readonly ConnectionLog log;
     private readonly TimeProvider time;
     private readonly Stream transport;
     private readonly Action leaveHandshake;
@@ -38,7 +38,7 @@ internal sealed class NbdConnection
         NbdServerOptions options,
         INbdExportProvider exports,
         ILogger logger,
-        RefusalLog refused,
+        ConnectionLog log,
         TimeProvider time,
         Stream transport,
         NbdPeer peer,
@@ -48,7 +48,7 @@ internal sealed class NbdConnection
         this.options = options;
         this.exports = exports;
         this.logger = logger;
-        this.refused = refused;
+        this.log = log;
         this.time = time;
         this.transport = transport;
         this.leaveHandshake = leaveHandshake;
@@ -186,7 +186,7 @@ internal sealed class NbdConnection
     {
         transport.Dispose();
         Export?.Remove(this);
-        options.Connections?.Leave(this);
+        options.Connections.Leave(this);
         ended(this);
         finished.SetResult();
     }
@@ -215,11 +215,11 @@ internal sealed class NbdConnection
         }
         catch (Exception) when (handshakeTimedOut)
         {
-            refused.HandshakeTimedOut(Id, Peer);
+            log.HandshakeTimedOut(Id, Peer);
         }
         catch (Exception e) when (e is HandshakeException or IOException or ObjectDisposedException or OperationCanceledException)
         {
-            refused.HandshakeFailed(Id, Peer, e.Message);
+            log.HandshakeFailed(Id, Peer, e.Message);
         }
 
         return null;
@@ -235,7 +235,7 @@ internal sealed class NbdConnection
 
         // Looked at first, so that a connection that is refused costs nobody else one.
         int most = options.MaxConnectionsPerExport ?? int.MaxValue;
-        if (export.Connections.Count >= most || options.Connections?.TryEnter(this, export) == false)
+        if (export.Connections.Count >= most || !options.Connections.TryEnter(this, export))
         {
             return EnterResult.Full;
         }
@@ -247,7 +247,7 @@ internal sealed class NbdConnection
         if (result != EnterResult.Entered)
         {
             Export = null;
-            options.Connections?.Leave(this);
+            options.Connections.Leave(this);
         }
 
         return result;
@@ -277,7 +277,7 @@ internal sealed class NbdConnection
         {
             if (!draining && !aborting.IsCancellationRequested)
             {
-                NbdServerLog.TransmissionStarted(logger, Id, Peer, export.Name, negotiated.Format.ToString());
+                log.TransmissionStarted(Id, Peer, export.Name, negotiated.Format.ToString());
                 reason = Loop(negotiated.Stream, current, replies);
             }
         }
@@ -301,7 +301,7 @@ internal sealed class NbdConnection
             using ITimer linger = time.CreateTimer(_ => Abort(), null, LingerLimit, Timeout.InfiniteTimeSpan);
             replies.FinishSending();
             export.Metrics.Detach(counters);
-            NbdServerLog.TransmissionEnded(logger, Id, Peer, export.Name, current.Fault ?? reason);
+            log.TransmissionEnded(Id, Peer, export.Name, current.Fault ?? reason);
             if (negotiated.Stream is SslStream tls)
             {
                 tls.Dispose();

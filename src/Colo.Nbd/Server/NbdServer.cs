@@ -18,9 +18,9 @@ public sealed class NbdServer : IAsyncDisposable
     private readonly NbdServerOptions options;
     private readonly INbdExportProvider exports;
     private readonly ILogger logger;
+    private readonly ConnectionLog log;
     private readonly TimeProvider time;
     private readonly ConcurrentDictionary<long, NbdConnection> connections = new();
-    private readonly RefusalLog refused;
     private readonly List<Socket> listeners = [];
     private readonly List<Thread> acceptThreads = [];
     private readonly CancellationTokenSource stopping = new();
@@ -35,7 +35,7 @@ public sealed class NbdServer : IAsyncDisposable
         this.exports = exports;
         this.logger = logger ?? NullLogger<NbdServer>.Instance;
         this.time = time ?? TimeProvider.System;
-        refused = new(this.logger, options, this.time);
+        log = new(this.logger, options, this.time);
     }
 
     /// <summary>Where it listens, in the order of the options (an activated listener may be several).</summary>
@@ -184,22 +184,21 @@ public sealed class NbdServer : IAsyncDisposable
 
     private Task Begin(Stream stream, NbdPeer peer, IPAddress? address)
     {
-        if (stopping.IsCancellationRequested || (connections.Count >= options.MaxConnections && !options.Handshakes.TryReplaceOldest(this)))
+        if (stopping.IsCancellationRequested)
         {
             stream.Dispose();
-            refused.Note(NbdRefusal.ServerFull, peer);
             return Task.CompletedTask;
         }
 
         NbdConnection? entered = null;
         Action leaveHandshake = options.Handshakes.Enter(
-            this, (object?)address ?? this, options.MaxHandshakesPerAddress, () => Volatile.Read(ref entered)?.Abort(), out bool hasReplaced);
+            (object?)address ?? this, options.MaxHandshakesPerAddress, () => Volatile.Read(ref entered)?.Abort(), out bool hasReplaced);
         if (hasReplaced)
         {
-            refused.Note(NbdRefusal.AddressFull, peer);
+            log.HandshakeReplaced(peer);
         }
 
-        NbdConnection connection = new(options, exports, logger, refused, time, stream, peer, leaveHandshake, Ended);
+        NbdConnection connection = new(options, exports, logger, log, time, stream, peer, leaveHandshake, Ended);
         Volatile.Write(ref entered, connection);
         connections[connection.Id] = connection;
         if (stopping.IsCancellationRequested)

@@ -13,8 +13,6 @@ public sealed record NbdServerOptions
 
     public TimeSpan HandshakeTimeout { get; init; } = NbdLimits.HandshakeTimeout;
 
-    public int MaxConnections { get; init; } = NbdLimits.MaxConnections;
-
     /// <summary>Of one IP address, or of a unix socket.</summary>
     public int MaxHandshakesPerAddress { get; init; } = NbdLimits.MaxHandshakesPerAddress;
 
@@ -22,7 +20,7 @@ public sealed record NbdServerOptions
     public HandshakeLimit Handshakes { get; init; } = new();
 
     /// <summary>Shared by servers of the same process. Null: only the bounds of this server count.</summary>
-    public ConnectionLimit? Connections { get; init; }
+    public ConnectionLimit Connections { get; init; } = new(NbdLimits.MaxConnections);
 
     /// <summary>Connections that use one export: one client cannot take the places of the others. Null: only the server's bound.</summary>
     public int? MaxConnectionsPerExport { get; init; }
@@ -58,7 +56,6 @@ public sealed record NbdServerOptions
     internal void Validate()
     {
         Require(HandshakeTimeout > TimeSpan.Zero, nameof(HandshakeTimeout), "more than zero");
-        Require(MaxConnections >= 1, nameof(MaxConnections), "1 or more");
         Require(MaxHandshakesPerAddress >= 1, nameof(MaxHandshakesPerAddress), "1 or more");
         Require(MaxConnectionsPerExport is null or >= 1, nameof(MaxConnectionsPerExport), "1 or more");
         Require(SendStall > TimeSpan.Zero && SendStall <= TimeSpan.FromMinutes(30), nameof(SendStall), "more than zero, at most 30 min");

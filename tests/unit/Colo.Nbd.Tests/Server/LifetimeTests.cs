@@ -159,13 +159,15 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task More_connections_than_the_limit_are_closed_at_once_and_the_others_live_on()
+    public async Task More_connections_than_the_limit_are_refused_until_one_ends()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(
-            new MemoryDisk(Size), new NbdServerOptions { MaxConnections = 2, BusyPoll = TimeSpan.Zero });
+            new MemoryDisk(Size), new NbdServerOptions { Connections = new(2), BusyPoll = TimeSpan.Zero });
         RawClient one = server.Open();
         server.Open();
-        server.Connect().ShouldBeClosed();
+        RawClient third = server.Connect().Greet();
+        third.Ask(NbdOption.Go, Bytes.InfoRequest("", 3))[^1].Reply.ShouldBe(NbdOptionReply.ErrorPolicy);
+        third.Dispose();
         one.Dispose();
         await Eventually.TrueAsync(() => server.Server.ConnectionCount == 1, "a place is free again");
         server.Open().ReadDisk(0, 512).Length.ShouldBe(512);
@@ -262,8 +264,8 @@ public sealed class LifetimeTests
     [Fact]
     public void Options_out_of_range_are_refused_by_name()
     {
-        Should.Throw<ArgumentException>(() => new NbdServer(new() { MaxConnections = 0 }, new NbdExportTable()))
-            .Message.ShouldContain("MaxConnections");
+        Should.Throw<ArgumentException>(() => new NbdServer(new() { MaxConnectionsPerExport = 0 }, new NbdExportTable()))
+            .Message.ShouldContain("MaxConnectionsPerExport");
         Should.Throw<ArgumentException>(() => new NbdServer(new() { BusyPoll = TimeSpan.FromSeconds(1) }, new NbdExportTable()))
             .Message.ShouldContain("BusyPoll");
     }

@@ -1,7 +1,9 @@
+using System.Collections.Concurrent;
 using System.Net;
 using Colo.Nbd.Server;
 using Colo.Nbd.Wire;
 using Colo.Testing;
+using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Tests.Server;
 
@@ -33,7 +35,7 @@ public sealed class LimitTests : IDisposable
     [Fact]
     public async Task Half_open_connections_of_one_address_take_no_place_of_another()
     {
-        await using NbdServer server = await StartAsync(new() { MaxConnections = 12, MaxHandshakesPerAddress = 4, HandshakeTimeout = TimeSpan.FromMinutes(1) });
+        await using NbdServer server = await StartAsync(new() { Connections = new(12), MaxHandshakesPerAddress = 4, HandshakeTimeout = TimeSpan.FromMinutes(1) });
         for (int i = 0; i < 100; i++)
         {
             Connect(server, Attacker); // says nothing
@@ -172,6 +174,25 @@ public sealed class LimitTests : IDisposable
         await Eventually.TrueAsync(() => server.ConnectionCount == 1, "it is cut");
     }
 
+    [Fact]
+    public async Task A_client_that_keeps_reconnecting_causes_a_bounded_number_of_log_lines()
+    {
+        RecordingLogger log = new();
+        await using NbdServer server = new(Tcp(new()), new NbdExportTable(new NbdExport("", new RecordingDisk())), log);
+        await server.StartAsync();
+        for (int i = 0; i < 3 * PeerLogLimit.LinesPerMinute; i++)
+        {
+            using RawClient client = Open(server, Attacker);
+            client.ReadDisk(0, 512);
+        }
+
+        await Eventually.TrueAsync(() => server.ConnectionCount == 0, "all connections have ended");
+        Open(server, Honest).ReadDisk(0, 512);
+
+        log.Lines.Count(line => line.Contains($"{Attacker}:", StringComparison.Ordinal)).ShouldBe(PeerLogLimit.LinesPerMinute);
+        log.Lines.Last().ShouldContain($"{Honest}:");
+    }
+
     public void Dispose()
     {
         foreach (RawClient client in clients)
@@ -233,5 +254,19 @@ public sealed class LimitTests : IDisposable
         {
             return true;
         }
+    }
+
+    private sealed class RecordingLogger : ILogger<NbdServer>
+    {
+        public ConcurrentQueue<string> Lines { get; } = new();
+
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
+
+        public bool IsEnabled(LogLevel logLevel) => true;
+
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+            Lines.Enqueue(formatter(state, exception));
     }
 }
