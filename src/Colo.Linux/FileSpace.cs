@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Colo.Linux.Native;
+using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
 
@@ -96,5 +97,35 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
         long mask = facts.LogicalBlockBytes - 1;
         long start = (range.Offset + mask) & ~mask;
         return BlockRange.FromTo(start, Math.Max(start, range.End & ~mask));
+    }
+}
+
+/// <summary>
+/// Checks that a file system reports written data as data. Some FUSE file systems report it as a hole until it has been synced.
+/// </summary>
+internal static class HoleCheck
+{
+    private const int Length = 1 << 20;
+    private const int Written = 512 << 10;
+
+    /// <summary>Writes to the middle of a new file, and asks where its data begins. False also if that cannot be tried.</summary>
+    public static bool IsTruthful(string directory)
+    {
+        string path = Path.Combine(directory, $".holes-{Guid.NewGuid():N}");
+        try
+        {
+            using SafeFileHandle file = PrivateFile.Create(path);
+            RandomAccess.SetLength(file, Length);
+            RandomAccess.Write(file, new byte[] { 1 }, Written);
+            return Libc.Lseek(file.DangerousGetHandle().ToInt32(), 0, Constants.SEEK_DATA) is >= 0 and <= Written;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+        finally
+        {
+            _ = Libc.Unlink(path);
+        }
     }
 }

@@ -394,3 +394,52 @@ public sealed class RawFile : ILocalDisk
     private BlockStatus Synced(IoRequest request, BlockStatus status) =>
         status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;
 }
+
+/// <summary>How a <see cref="RawFile"/> is opened.</summary>
+public sealed record RawFileOptions
+{
+    /// <summary>Writes answer NotPermitted; the lock is shared, so that any number may read.</summary>
+    public bool ReadOnly { get; init; }
+
+    /// <summary>O_DIRECT: past the page cache, straight to the disk. Every request then takes a worker.</summary>
+    public bool DirectIo { get; init; }
+
+    /// <summary>An advisory lock for as long as the file is open. Off only for a file that its owner has locked already.</summary>
+    public bool Lock { get; init; } = true;
+
+    /// <summary>Threads that wait for the disk at most; 1 to 64.</summary>
+    public int MaxWorkers { get; init; } = 8;
+
+    /// <summary>Tells the next process if this one dies during a slow flush. Null: that is not noted.</summary>
+    public SlowFlushNote? SlowFlush { get; init; }
+
+    public static RawFileOptions Default { get; } = new();
+}
+
+/// <summary>How a cached read is tried.</summary>
+internal enum ReadPath
+{
+    /// <summary>preadv2 with RWF_NOWAIT, then a worker.</summary>
+    TryCached,
+
+    /// <summary>The file lives in memory (tmpfs): a plain pread does not wait. Only swapped-out pages make it.</summary>
+    InMemory,
+
+    /// <summary>The file system knows no RWF_NOWAIT: every read goes to a worker.</summary>
+    Worker,
+
+    /// <summary>O_DIRECT: everything goes to a worker.</summary>
+    Direct,
+}
+
+/// <summary>What was found out about a file when it was opened.</summary>
+internal sealed record FileFacts(
+    string Path,
+    bool IsBlockDevice,
+    bool IsReadOnly,
+    ReadPath ReadPath,
+    long LengthBytes,
+    int LogicalBlockBytes,
+    int MemoryAlignmentBytes,
+    int PreferredBlockBytes,
+    bool CanPunchHoles);

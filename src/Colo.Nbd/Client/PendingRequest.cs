@@ -125,3 +125,228 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
         }
     }
 }
+
+/// <summary>Requests to be used again. One comes back when its caller has taken the answer.</summary>
+internal sealed class RequestPool
+{
+    /// <summary>More than any sane number in use at a time; the rest is for the garbage collector.</summary>
+    private const int MaxPooled = 8192;
+
+    private readonly Lock gate = new();
+    private readonly Stack<PendingRequest> pool = new();
+
+    public PendingRequest Rent(NbdCommand command, NbdCommandFlags flags, long offset, long length)
+    {
+        PendingRequest? request;
+        lock (gate)
+        {
+            pool.TryPop(out request);
+        }
+
+        request ??= new PendingRequest(this);
+        request.Start(command, flags, offset, length);
+        return request;
+    }
+
+    public void Return(PendingRequest request)
+    {
+        lock (gate)
+        {
+            if (pool.Count < MaxPooled)
+            {
+                pool.Push(request);
+            }
+        }
+    }
+}
+
+/// <summary>
+/// The fixed table of requests on the wire. A cookie is a place and how often it was used: a late or invented reply finds nothing.
+/// </summary>
+/// <remarks>Changed under the pipeline's lock; <see cref="Find"/> is the receive thread's, for requests that were sent before.</remarks>
+internal sealed class RequestTable
+{
+    private readonly PendingRequest?[] requests;
+    private readonly uint[] generations;
+    private readonly int[] freeIndexes;
+    private int freeCount;
+
+    public RequestTable(int places)
+    {
+        requests = new PendingRequest?[places];
+        generations = new uint[places];
+        freeIndexes = new int[places];
+        FreeAll();
+    }
+
+    public bool HasFree => freeCount > 0;
+
+    public int Count => requests.Length - Volatile.Read(ref freeCount);
+
+    public PendingRequest? Find(ulong cookie)
+    {
+        uint index = (uint)cookie;
+        PendingRequest? request = index < (uint)requests.Length ? requests[index] : null;
+        return request is not null && request.Cookie == cookie ? request : null;
+    }
+
+    /// <summary>Gives the request its place and cookie. Only where <see cref="HasFree"/>.</summary>
+    public void Add(PendingRequest request)
+    {
+        int index = freeIndexes[--freeCount];
+        request.Index = index;
+        request.Generation = ++generations[index];
+        requests[index] = request;
+    }
+
+    public void Remove(PendingRequest request)
+    {
+        requests[request.Index] = null;
+        freeIndexes[freeCount++] = request.Index;
+    }
+
+    /// <summary>Takes out every request, in the order of the calls.</summary>
+    public List<PendingRequest> TakeAll()
+    {
+        List<PendingRequest> all = [.. requests.OfType<PendingRequest>()];
+        all.Sort(static (x, y) => x.Sequence.CompareTo(y.Sequence));
+        Array.Clear(requests);
+        FreeAll();
+        return all;
+    }
+
+    /// <summary>When the oldest was sent; null where there is none.</summary>
+    public long? OldestTimestamp()
+    {
+        long oldest = long.MaxValue;
+        foreach (PendingRequest? request in requests)
+        {
+            oldest = request is null ? oldest : Math.Min(oldest, request.SentTimestamp);
+        }
+
+        return oldest == long.MaxValue ? null : oldest;
+    }
+
+    private void FreeAll()
+    {
+        for (int i = 0; i < freeIndexes.Length; i++)
+        {
+            // The lowest on top: a shallow queue stays in a few cache lines.
+            freeIndexes[i] = freeIndexes.Length - 1 - i;
+        }
+
+        freeCount = freeIndexes.Length;
+    }
+}
+
+/// <summary>
+/// What the chunks of one reply have brought so far: which bytes of a read, which error. Holds little, whatever a server sends.
+/// </summary>
+internal sealed class ReplyProgress
+{
+    /// <summary>Runs of a read that arrived apart from each other; beyond this the reply is refused. Real servers send in order
+    /// or a few runs at a time.</summary>
+    private const int MaxRuns = 4096;
+
+    /// <summary>Chunks that carry no data (errors) in one reply.</summary>
+    private const int MaxErrorChunks = 64;
+
+    private long contiguousEnd;
+    private List<(long Start, long End)>? runs;
+    private int errorChunks;
+
+    /// <summary>The first error.</summary>
+    public BlockStatus Error { get; private set; }
+
+    public bool HasExtents { get; set; }
+
+    public bool HasOtherContext { get; set; }
+
+    public void Reset()
+    {
+        contiguousEnd = 0;
+        runs?.Clear();
+        errorChunks = 0;
+        Error = BlockStatus.Ok;
+        HasExtents = false;
+        HasOtherContext = false;
+    }
+
+    public bool IsComplete(long length) => contiguousEnd == length;
+
+    /// <returns>False where a server sends more of them than makes sense.</returns>
+    public bool TryAddError(BlockStatus error)
+    {
+        Error = Error == BlockStatus.Ok ? error : Error;
+        return ++errorChunks <= MaxErrorChunks;
+    }
+
+    /// <summary>Notes that [start, end) of the read arrived.</summary>
+    /// <returns>False where it overlaps what came before (proto.md forbids it), or is too scattered.</returns>
+    public bool TryAddRun(long start, long end)
+    {
+        if (start == contiguousEnd && runs is null or { Count: 0 })
+        {
+            contiguousEnd = end;
+            return true;
+        }
+
+        return TryAddScattered(start, end);
+    }
+
+    /// <summary>Runs above the contiguous start are kept sorted and merged with their neighbours.</summary>
+    private bool TryAddScattered(long start, long end)
+    {
+        if (start < contiguousEnd)
+        {
+            return false;
+        }
+
+        runs ??= [];
+        int at = runs.BinarySearch((start, end), RunByStart.Instance);
+        if (at >= 0)
+        {
+            return false;
+        }
+
+        at = ~at;
+        bool joinsBefore = at > 0 && runs[at - 1].End == start;
+        bool joinsAfter = at < runs.Count && runs[at].Start == end;
+        if ((at > 0 && runs[at - 1].End > start) || (at < runs.Count && runs[at].Start < end))
+        {
+            return false;
+        }
+
+        switch (joinsBefore, joinsAfter)
+        {
+            case (true, true):
+                runs[at - 1] = (runs[at - 1].Start, runs[at].End);
+                runs.RemoveAt(at);
+                break;
+            case (true, false):
+                runs[at - 1] = (runs[at - 1].Start, end);
+                break;
+            case (false, true):
+                runs[at] = (start, runs[at].End);
+                break;
+            default:
+                runs.Insert(at, (start, end));
+                break;
+        }
+
+        if (runs[0].Start == contiguousEnd)
+        {
+            contiguousEnd = runs[0].End;
+            runs.RemoveAt(0);
+        }
+
+        return runs.Count <= MaxRuns;
+    }
+
+    private sealed class RunByStart : IComparer<(long Start, long End)>
+    {
+        public static readonly RunByStart Instance = new();
+
+        public int Compare((long Start, long End) x, (long Start, long End) y) => x.Start.CompareTo(y.Start);
+    }
+}

@@ -337,3 +337,31 @@ internal sealed class ServerHandshake
 
 /// <summary>Where a handshake writes what it refuses.</summary>
 internal readonly record struct HandshakeLog(ILogger Logger, long ConnectionId);
+
+/// <summary>The provider, asked in the name of this peer. Waits on the connection's own thread, which has nothing else to do.</summary>
+internal sealed class ExportLookup(INbdExportProvider provider, NbdPeer peer, CancellationToken token)
+{
+    public NbdPeer Peer { get; set; } = peer;
+
+    public IReadOnlyList<NbdExport> List() => provider.ListAsync(Peer, token).AsTask().GetAwaiter().GetResult();
+
+    /// <exception cref="OptionRefusedException">there is none, or not for this peer.</exception>
+    public NbdExport Find(string name)
+    {
+        NbdExportAnswer answer = provider.FindAsync(name, Peer, token).AsTask().GetAwaiter().GetResult();
+        NbdExport export = answer.Export ?? throw new OptionRefusedException(answer.Refusal, answer.Message);
+        return export.IsClosed ? throw Closed(export) : export;
+    }
+
+    public static OptionRefusedException Closed(NbdExport export) =>
+        new(NbdOptionReply.ErrorShutdown, $"export '{export.Name}' is closed");
+}
+
+/// <summary>The peer broke the handshake beyond repair; the message says how. The connection is closed.</summary>
+internal sealed class HandshakeException(string message, Exception? inner = null) : Exception(message, inner);
+
+/// <summary>An option that gets an error reply; the handshake goes on.</summary>
+internal sealed class OptionRefusedException(NbdOptionReply reply, string message) : Exception(message)
+{
+    public NbdOptionReply Reply { get; } = reply;
+}

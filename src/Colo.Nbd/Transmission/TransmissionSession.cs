@@ -30,11 +30,14 @@ internal enum PumpResult
 /// </summary>
 /// <remarks>Pump, ReceiveSpace, Received and the waits belong to one thread. Requests may complete on any; <see cref="Close"/> may be
 /// called from any.</remarks>
-internal sealed class TransmissionSession
+internal sealed partial class TransmissionSession
 {
+    private readonly NegotiatedSession negotiated;
+    private readonly IBlockDevice device;
+    private readonly NbdExport export;
+    private readonly NbdSessionCounters counters;
+    private readonly ILogger logger;
     private readonly RequestRules rules;
-    private readonly DeviceCalls calls;
-    private readonly RequestAnswers answers;
     private readonly ReplyQueue replies;
     private readonly ReceiveWindow window;
     private readonly int headerBytes;
@@ -74,8 +77,8 @@ internal sealed class TransmissionSession
         this.aliveSince = aliveSince ?? 0;
         this.replies = replies;
         rules = new RequestRules(negotiated);
-        calls = new DeviceCalls(negotiated, logger);
-        answers = new RequestAnswers(negotiated, replies, counters);
+        (this.negotiated, this.counters, this.logger) = (negotiated, counters, logger);
+        (device, export) = (negotiated.Device, negotiated.Export);
         extended = negotiated.Format == ReplyFormat.Extended;
         headerBytes = extended ? RequestHeader.ExtendedBytes : RequestHeader.CompactBytes;
         readHeaderBytes = ReplyEncoding.ReadHeaderBytes(negotiated.Format);
@@ -94,52 +97,8 @@ internal sealed class TransmissionSession
 
     public void Received(int count) => window.Buffer.Received(count);
 
-    /// <summary>
-    /// Tells that the connection that entered the export as number <paramref name="entry"/> is about to send its first request. This client may have been
-    /// killed and replaced by that one, while the network still holds what it had sent: none of its requests begins until it is shown to live.
-    /// </summary>
-    public void Doubt(long entry)
-    {
-        lock (gate)
-        {
-            WaitWhile(() => hasTurn && !closed);
-            Interlocked.Exchange(ref doubtedBy, Math.Max(doubtedBy, entry));
-        }
-    }
-
     /// <summary>Another connection is in use, and nothing shows that this client lives beside it.</summary>
     public bool IsDoubted => shared is not null && Volatile.Read(ref aliveSince) < Volatile.Read(ref doubtedBy);
-
-    /// <summary>One thread at a time asks whether the client lives: the answer is good for all who wait for it.</summary>
-    /// <param name="isMoot">Ends the wait for the others.</param>
-    /// <param name="takesTurn">What the client has sent so far is served by the next <see cref="Pump"/>, if it lives: who comes meanwhile waits for that.</param>
-    /// <returns>False: <paramref name="isMoot"/> has become true.</returns>
-    public bool TryBeginAsking(Func<bool> isMoot, bool takesTurn)
-    {
-        lock (gate)
-        {
-            WaitWhile(() => isAsked && !isMoot());
-            if (isMoot())
-            {
-                return false;
-            }
-
-            hasTurn |= takesTurn;
-            isAsked = true;
-            return true;
-        }
-    }
-
-    /// <param name="entries">The client was alive when as many connections had entered the export. Null: not known.</param>
-    public void EndAsking(long? entries)
-    {
-        lock (gate)
-        {
-            isAsked = false;
-            Volatile.Write(ref aliveSince, Math.Max(aliveSince, entries ?? 0));
-            threads.PulseAll(gate);
-        }
-    }
 
     /// <summary>Serves every whole request that has been received.</summary>
     public PumpResult Pump()
@@ -214,16 +173,6 @@ internal sealed class TransmissionSession
     /// <summary>After <see cref="PumpResult.Blocked"/>: returns when another Pump may get further.</summary>
     public void WaitUntilUnblocked() => WaitWhile(() => !closed && IsBlocked());
 
-    /// <summary>Returns when <see cref="ReplyQueue.TrySendSomething"/> can send. False: it cannot, and no request is with the device whose answer would change that.</summary>
-    public bool WaitForAnswer()
-    {
-        WaitWhile(() => HasPending && !replies.CanSendSomething);
-        return replies.CanSendSomething;
-    }
-
-    /// <summary>Returns when no request is being begun.</summary>
-    public void WaitUntilPumped() => WaitWhile(() => pumping);
-
     /// <summary>Returns when the device has answered every request; then gives up its buffer. The last call.</summary>
     public void WaitUntilIdle()
     {
@@ -234,32 +183,10 @@ internal sealed class TransmissionSession
     /// <summary>Requests are with the device.</summary>
     public bool HasPending => Volatile.Read(ref pending) > 0;
 
-    /// <summary>Requests are with the device, or about to be, and it is not known whether the client that sent them lives beside the connection number <paramref name="entry"/>.</summary>
-    public bool MayWorkForTheDead(long entry) => (pumping || HasPending) && Volatile.Read(ref aliveSince) < entry;
-
     /// <summary>No further request is begun. From any thread.</summary>
     public void Close()
     {
         closed = true;
-        Signal();
-    }
-
-    internal BlockStatus DeviceThrew(in RequestHeader request, Exception e) => calls.Threw(request, e);
-
-    /// <summary>A request that had to wait is answered; on the thread that completed it.</summary>
-    internal void Complete(PendingRequest request, BlockStatus status)
-    {
-        int heldBytes = request.HeldBytes;
-        answers.Answer(request.Request, request.Reservation, request.Extents, status, Stopwatch.GetTimestamp() - request.StartTimestamp);
-        request.Payload?.Release();
-        request.Clear();
-        lock (idlePending)
-        {
-            idlePending.Push(request);
-        }
-
-        Interlocked.Add(ref pendingBytes, -heldBytes);
-        Interlocked.Decrement(ref pending);
         Signal();
     }
 
@@ -303,7 +230,7 @@ internal sealed class TransmissionSession
         BlockStatus verdict = rules.Check(request, out ReadOnlySpan<byte> reason);
         if (verdict != BlockStatus.Ok)
         {
-            Refuse(request, verdict, reason, payloadBytes);
+            Reject(request, verdict, reason, payloadBytes);
             return true;
         }
 
@@ -334,58 +261,8 @@ internal sealed class TransmissionSession
         return true;
     }
 
-    private void Serve(in RequestHeader request, int wholeBytes, ref long now)
-    {
-        ReceiveBuffer buffer = window.Buffer;
-        ReplyReservation reservation = default;
-        Memory<byte> data = default;
-        ReceiveBuffer? payload = null;
-        if (request.Command == NbdCommand.Write)
-        {
-            data = buffer.Slice(buffer.Start + headerBytes, (int)request.Length);
-            payload = buffer;
-        }
-        else if (request is { Command: NbdCommand.Read, Length: > 0 })
-        {
-            reservation = replies.Reserve(readHeaderBytes + (int)request.Length);
-            data = reservation.Memory[readHeaderBytes..];
-        }
-
-        ValueTask<BlockStatus> call = calls.Begin(request, data);
-        if (call.IsCompleted)
-        {
-            BlockStatus status = calls.Result(request, call);
-            long end = Stopwatch.GetTimestamp();
-            answers.Answer(request, reservation, calls.Extents, status, end - now);
-            now = end;
-        }
-        else
-        {
-            Wait(request, payload, reservation, data.Length, now, call);
-        }
-
-        buffer.Consume(wholeBytes);
-    }
-
-    private void Wait(
-        in RequestHeader request, ReceiveBuffer? payload, ReplyReservation reservation, int heldBytes, long start, ValueTask<BlockStatus> call)
-    {
-        PendingRequest? waits;
-        lock (idlePending)
-        {
-            idlePending.TryPop(out waits);
-        }
-
-        waits ??= new PendingRequest(this);
-        List<BlockExtent>? filling = request.Command == NbdCommand.BlockStatus ? calls.TakeExtents() : null;
-        payload?.AddReference();
-        Interlocked.Increment(ref pending);
-        Interlocked.Add(ref pendingBytes, heldBytes);
-        waits.Wait(request, payload, reservation, filling, heldBytes, start, call);
-    }
-
     /// <summary>Its payload is drained first, so that the client never gets an answer to what it is still sending.</summary>
-    private void Refuse(in RequestHeader request, BlockStatus verdict, ReadOnlySpan<byte> reason, ulong payloadBytes)
+    private void Reject(in RequestHeader request, BlockStatus verdict, ReadOnlySpan<byte> reason, ulong payloadBytes)
     {
         window.Buffer.Consume(headerBytes);
         if (payloadBytes > uint.MaxValue)
@@ -399,7 +276,7 @@ internal sealed class TransmissionSession
         }
         else
         {
-            answers.Refuse(request, verdict, reason);
+            ReplyRejected(request, verdict, reason);
         }
     }
 
@@ -413,7 +290,7 @@ internal sealed class TransmissionSession
             return false;
         }
 
-        answers.Refuse(drained, drainedVerdict, drainedReason);
+        ReplyRejected(drained, drainedVerdict, drainedReason);
         return true;
     }
 

@@ -1,4 +1,4 @@
-using Colo.Nbd.Transmission;
+using Colo.Nbd.Server;
 using Colo.Simulation.Checks;
 using Colo.Simulation.Engine;
 
