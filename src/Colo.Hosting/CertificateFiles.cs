@@ -5,10 +5,10 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Hosting;
 
 /// <summary>
-/// A program's certificate, key and authority, read again when the files change. So a renewed certificate needs no restart. If the new files cannot be
-/// used, the former ones stay in use. Any thread.
+/// A program's certificate, key and CA. They are reloaded when the files change, so a renewal needs no restart. If the new files are
+/// invalid, the former ones stay in use. Thread-safe.
 /// </summary>
-/// <remarks>Contents are compared, not times: a mounted secret is a link to a link, whose own times never change.</remarks>
+/// <remarks>Compares contents, because a mounted Secret consists of symbolic links whose timestamps never change.</remarks>
 public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILogger<CertificateFiles> log)
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
@@ -16,14 +16,14 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
     private readonly Lock gate = new();
     private CertificateSet? current;
     private string content = "";
-    private string complaint = "";
+    private string lastError = "";
     private long checkedAt;
 
     public bool IsEnabled => options.IsEnabled;
 
     /// <summary>The certificate that is in use now. Read this property for each handshake.</summary>
     /// <exception cref="IOException">The files have never been readable.</exception>
-    /// <exception cref="CryptographicException">They have never been a certificate, its key and an authority.</exception>
+    /// <exception cref="CryptographicException">The files have never been valid.</exception>
     public CertificateSet Current
     {
         get
@@ -45,7 +45,8 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
     {
         try
         {
-            string[] texts = [File.ReadAllText(options.CertificatePath), File.ReadAllText(options.KeyPath), File.ReadAllText(options.CaPath)];
+            string[] texts =
+                [File.ReadAllText(options.CertificatePath), File.ReadAllText(options.KeyPath), File.ReadAllText(options.CaPath)];
             string now = string.Join('\0', texts);
             if (current is not null && content == now)
             {
@@ -54,7 +55,7 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
 
             content = now;
             CertificateSet loaded = CertificateSet.Parse(texts[0], texts[1], texts[2]);
-            complaint = "";
+            lastError = "";
             log.CertificateLoaded(loaded.Leaf.Subject, loaded.NotAfter, string.Join(", ", loaded.Authorities.Select(a => a.Subject)));
             if (loaded.NotAfter < time.GetUtcNow().UtcDateTime)
             {
@@ -65,9 +66,9 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
         }
         catch (Exception e) when (current is not null && e is IOException or UnauthorizedAccessException or CryptographicException)
         {
-            if (complaint != e.Message)
+            if (lastError != e.Message)
             {
-                complaint = e.Message;
+                lastError = e.Message;
                 log.CertificateNotReloaded(options.CertificatePath, e.Message);
             }
 

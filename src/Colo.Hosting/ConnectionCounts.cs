@@ -2,15 +2,16 @@ using System.Net;
 
 namespace Colo.Hosting;
 
-/// <summary>Connections of one listener, in all and by address, each up to a bound: one address cannot take every place. Holds an address only
-/// while it has a connection; a unix socket's peer has none, and counts for the whole only. Any thread.</summary>
+/// <summary>
+/// Limits the connections of a listener, in total and per client IP. Peers on a unix socket count only towards the total. Thread-safe.
+/// </summary>
 public sealed class ConnectionCounts(int most, int mostPerAddress)
 {
     private readonly Lock gate = new();
     private readonly Dictionary<IPAddress, int> byAddress = [];
     private int all;
 
-    /// <returns>False: a bound is reached, and nothing was counted. True: <see cref="Leave"/> is owed.</returns>
+    /// <returns>False if a limit is reached. After true, the caller must call <see cref="Leave"/>.</returns>
     public bool TryEnter(IPAddress? address)
     {
         lock (gate)

@@ -8,9 +8,9 @@ internal static partial class HostingLog
     [LoggerMessage(3000, LogLevel.Information, "certificate of {Subject} is in use, valid until {NotAfter:u}, authority {Authority}")]
     public static partial void CertificateLoaded(this ILogger log, string subject, DateTime notAfter, string authority);
 
-    [LoggerMessage(3001, LogLevel.Warning, "certificate {File} is not reloaded, the former one stays in use: {Reason}")]
+    [LoggerMessage(3001, LogLevel.Warning, "cannot reload certificate {File}, the former one stays in use: {Reason}")]
     public static partial void CertificateNotReloaded(this ILogger log, string file, string reason);
 
-    [LoggerMessage(3002, LogLevel.Error, "this program's own certificate of {Subject} ended at {NotAfter:u}: peers will refuse it")]
+    [LoggerMessage(3002, LogLevel.Error, "this program's certificate {Subject} expired at {NotAfter:u}. Peers will reject it")]
     public static partial void CertificateExpired(this ILogger log, string subject, DateTime notAfter);
 }

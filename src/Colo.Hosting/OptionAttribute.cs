@@ -1,11 +1,11 @@
 namespace Colo.Hosting;
 
 /// <summary>
-/// An option of a program. Its name is that of the property: NodeName is --node-name, and COLO_AGENT_NODE_NAME in the environment. What is said here
-/// appears in --help, and is checked.
+/// Makes a property an option. NodeName becomes --node-name, and COLO_AGENT_NODE_NAME in the environment. The help text and the validation
+/// come from this attribute.
 /// </summary>
-/// <param name="value">How help shows the value: FILE, N. With a | in it, the value must be one of these words.</param>
-/// <param name="description">Without the default, which help adds.</param>
+/// <param name="value">The placeholder in the help, such as FILE. Words separated by | are the only allowed values.</param>
+/// <param name="description">The help text. The default value is appended automatically.</param>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class OptionAttribute(string value, string description) : Attribute
 {
@@ -13,21 +13,21 @@ public sealed class OptionAttribute(string value, string description) : Attribut
 
     public string Description { get; } = description;
 
-    /// <summary>Without dashes, if it is not the property's name.</summary>
+    /// <summary>Overrides the name that is derived from the property. Without leading dashes.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>The smallest number or duration that is allowed, as a person writes it.</summary>
+    /// <summary>The smallest allowed number or duration, in command-line syntax.</summary>
     public string Least { get; init; } = "0";
 
     /// <summary>The largest one.</summary>
     public string Most { get; init; } = "";
 
-    /// <summary>An environment variable that is read if the option is not given. Manifests tell a pod its own name, node and address so.</summary>
+    /// <summary>A fallback environment variable, such as POD_IP from the downward API.</summary>
     public string PodVariable { get; init; } = "";
 }
 
 /// <summary>The properties of this property are options too.</summary>
-/// <param name="prefix">Stands in front of their names.</param>
+/// <param name="prefix">The prefix of their names.</param>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class OptionGroupAttribute(string prefix = "") : Attribute
 {

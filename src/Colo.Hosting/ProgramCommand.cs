@@ -5,8 +5,8 @@ using System.CommandLine.Parsing;
 namespace Colo.Hosting;
 
 /// <summary>
-/// The command line of a program whose options are the properties of <typeparamref name="T"/>. Each option is also read from the environment, where
-/// --node-name of colo-agent is COLO_AGENT_NODE_NAME. The command line counts first.
+/// The command line of a program whose options are the properties of <typeparamref name="T"/>. Each option can also be set in the
+/// environment. The command line takes precedence.
 /// </summary>
 public sealed class ProgramCommand<T>
     where T : IProgramOptions, new()
@@ -14,8 +14,6 @@ public sealed class ProgramCommand<T>
     private readonly string program;
     private readonly ProgramOption[] options;
 
-    /// <param name="program">Its name, such as colo-agent.</param>
-    /// <param name="purpose">For --help.</param>
     public ProgramCommand(string program, string purpose)
     {
         this.program = program;
@@ -30,12 +28,11 @@ public sealed class ProgramCommand<T>
     /// <summary>For subcommands.</summary>
     public RootCommand Root { get; }
 
-    /// <param name="arguments">Of the command line.</param>
-    /// <param name="environment">Null: that of the process.</param>
-    /// <exception cref="OptionsException">Something is wrong. All mistakes are named at once.</exception>
+    /// <summary>Parses the options. Uses the environment of the process by default.</summary>
+    /// <exception cref="OptionsException">Lists all invalid options.</exception>
     public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null) => Read(Root.Parse(arguments), environment);
 
-    /// <summary>Carries the command line out: --help, a subcommand, or the program itself.</summary>
+    /// <summary>Runs --help, a subcommand, or the program itself.</summary>
     /// <returns>The exit code.</returns>
     public async Task<int> RunAsync(string[] arguments, Func<T, Task> run)
     {
@@ -49,8 +46,9 @@ public sealed class ProgramCommand<T>
             ParseResult parsed = Root.Parse(arguments);
             RequireNoErrors(parsed);
 
-            // The program's host answers signals.
-            return await parsed.InvokeAsync(new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null });
+            // The program's host handles signals itself.
+            return await parsed.InvokeAsync(
+                new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null });
         }
         catch (Exception e) when (e is OptionsException or IOException)
         {
@@ -77,7 +75,6 @@ public sealed class ProgramCommand<T>
         return faults.Count == 0 ? read : throw new OptionsException(faults);
     }
 
-    /// <returns>Null: nothing was given.</returns>
     private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment) =>
         parsed.GetResult(option.Syntax) is { Implicit: false } result ? [.. result.Tokens.Select(t => t.Value)]
         : environment[VariableOf(option)] is string { Length: > 0 } set ? option.Split(set)
@@ -88,7 +85,11 @@ public sealed class ProgramCommand<T>
     {
         if (parsed.Errors.Count > 0)
         {
-            throw new OptionsException([.. parsed.Errors.Select(e => e.Message.TrimEnd('.')).Distinct(StringComparer.Ordinal), $"`{program} --help` shows all options"]);
+            throw new OptionsException(
+            [
+                .. parsed.Errors.Select(e => e.Message.TrimEnd('.')).Distinct(StringComparer.Ordinal),
+                $"`{program} --help` shows all options",
+            ]);
         }
     }
 

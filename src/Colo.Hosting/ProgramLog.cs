@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Hosting;
 
-/// <summary>How every program writes its log: lines of text with a time, or JSON, to its standard output.</summary>
+/// <summary>Logs to standard output, as text or JSON.</summary>
 public static class ProgramLog
 {
     public const string Text = "text";

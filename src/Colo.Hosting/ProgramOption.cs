@@ -6,12 +6,12 @@ using Colo.Contracts;
 
 namespace Colo.Hosting;
 
-/// <summary>One property with an <see cref="OptionAttribute"/>: its text, its value, and the words for a value that is not allowed.</summary>
+/// <summary>Parses, validates and sets one property with an <see cref="OptionAttribute"/>.</summary>
 internal sealed class ProgramOption
 {
     private readonly OptionAttribute attribute;
 
-    /// <summary>From the options down to the property.</summary>
+    /// <summary>The chain of properties from the options object to this one.</summary>
     private readonly PropertyInfo[] path;
 
     private ProgramOption(PropertyInfo[] path, string prefix, OptionAttribute attribute, object defaults)
@@ -24,7 +24,7 @@ internal sealed class ProgramOption
             Description = attribute.Description,
             HelpName = attribute.Value,
 
-            // Given twice, the last one counts: what a person adds to a manifest's arguments overrides them.
+            // The last value wins, so that a user can override a manifest's arguments by appending to them.
             Arity = Type == typeof(bool) ? ArgumentArity.ZeroOrMore : ArgumentArity.OneOrMore,
             AllowMultipleArgumentsPerToken = false,
             CustomParser = given => [.. given.Tokens.Select(t => t.Value)],
@@ -65,8 +65,7 @@ internal sealed class ProgramOption
     /// <summary>Splits the text of an environment variable, where several values are separated by commas.</summary>
     public string[] Split(string text) => IsRepeatable ? text.Split(',') : [text];
 
-    /// <summary>Gives the property its value.</summary>
-    /// <returns>What is wrong with the texts, in words that name the option; null: nothing.</returns>
+    /// <returns>An error message that names the option, or null.</returns>
     public string? Set(object options, IReadOnlyList<string> texts)
     {
         (object? value, string allowed) = IsRepeatable ? Pairs(texts) : Parse(texts.Count == 0 ? "true" : texts[^1]);
@@ -80,7 +79,7 @@ internal sealed class ProgramOption
         return null;
     }
 
-    /// <returns>A null value: only what is allowed can be said.</returns>
+    /// <returns>The value (null if the text is invalid) and a description of the allowed values.</returns>
     private (object? Value, string Allowed) Parse(string text)
     {
         if (Type == typeof(bool))
@@ -90,8 +89,10 @@ internal sealed class ProgramOption
 
         if (Type == typeof(int))
         {
-            int least = int.Parse(attribute.Least, CultureInfo.InvariantCulture), most = int.Parse(attribute.Most, CultureInfo.InvariantCulture);
-            bool isNumber = int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number) && number >= least && number <= most;
+            int least = int.Parse(attribute.Least, CultureInfo.InvariantCulture);
+            int most = int.Parse(attribute.Most, CultureInfo.InvariantCulture);
+            bool isNumber = int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number)
+                && number >= least && number <= most;
             return (isNumber ? number : null, $"a number from {least} to {most}");
         }
 
@@ -104,7 +105,7 @@ internal sealed class ProgramOption
 
         if (Type == typeof(IPEndPoint))
         {
-            // IPEndPoint takes an address without a port too. Here that is a mistake.
+            // IPEndPoint accepts an address without a port. Here the port is required.
             bool hasPort = text.LastIndexOf(':') > text.LastIndexOf(']');
             return (hasPort && IPEndPoint.TryParse(text, out IPEndPoint? address) ? address : null, "IP:port with a port of 0-65535");
         }
@@ -116,7 +117,8 @@ internal sealed class ProgramOption
         }
 
         string[] choices = attribute.Value.Split('|');
-        return (choices.Length == 1 || choices.Contains(text, StringComparer.Ordinal) ? text : null, $"{string.Join(", ", choices[..^1])} or {choices[^1]}");
+        bool isAllowed = choices.Length == 1 || choices.Contains(text, StringComparer.Ordinal);
+        return (isAllowed ? text : null, $"{string.Join(", ", choices[..^1])} or {choices[^1]}");
     }
 
     private static (object? Value, string Allowed) Pairs(IReadOnlyList<string> texts)
@@ -134,7 +136,9 @@ internal sealed class ProgramOption
     }
 
     private static Duration Bound(string text) =>
-        Duration.TryParse(text, out Duration bound) ? bound : throw new InvalidOperationException($"an option's bound is {Duration.Allowed}, not '{text}'");
+        Duration.TryParse(text, out Duration bound)
+            ? bound
+            : throw new InvalidOperationException($"an option's bound is {Duration.Allowed}, not '{text}'");
 
     private static string Format(object? value) => value switch
     {

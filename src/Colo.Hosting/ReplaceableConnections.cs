@@ -3,8 +3,8 @@ using System.Net;
 namespace Colo.Hosting;
 
 /// <summary>
-/// Connections of a listener for probes and metrics, up to a bound. If all places are taken, a new connection replaces the oldest one of the
-/// address that has the most. So silent connections keep out no probe, whatever their number and their addresses. Any thread.
+/// Limits unauthenticated connections. At the limit, a new connection replaces the oldest one of the client IP that has the most. So no
+/// number of idle connections can lock out a probe. Thread-safe.
 /// </summary>
 public sealed class ReplaceableConnections(int most)
 {
@@ -15,8 +15,8 @@ public sealed class ReplaceableConnections(int most)
 
     private sealed record Place(IPAddress? Address, Action Close);
 
-    /// <param name="address">Of the peer.</param>
-    /// <param name="close">Called when another connection takes the place.</param>
+    /// <param name="address">The client IP.</param>
+    /// <param name="close">Called when this connection is replaced.</param>
     /// <returns>Call it when the connection has ended.</returns>
     public Action Enter(IPAddress? address, Action close)
     {

@@ -3,12 +3,10 @@ using Prometheus;
 
 namespace Colo.Hosting;
 
-/// <summary>
-/// Serves the metrics. Strangers can reach them, and collecting them takes processor time. So everybody who asks within a short time gets the same text.
-/// </summary>
+/// <summary>Serves /metrics from a short-lived cache, because the endpoint is unauthenticated and collecting costs CPU time.</summary>
 public sealed class SharedMetrics(CollectorRegistry registry, TimeProvider time)
 {
-    /// <summary>A text is served for so many times the time that it took to collect. So collecting takes a tenth of one processor at most.</summary>
+    /// <summary>A result is cached for this multiple of its collection time, which limits collecting to a tenth of a core.</summary>
     private const int Share = 10;
 
     private readonly SemaphoreSlim one = new(1, 1);
@@ -34,7 +32,7 @@ public sealed class SharedMetrics(CollectorRegistry registry, TimeProvider time)
                 long start = time.GetTimestamp();
                 using MemoryStream all = new();
 
-                // Not cancelled with the request that happens to be the first.
+                // Other requests share the result, so this request's token must not cancel it.
                 await registry.CollectAndExportAsTextAsync(all, CancellationToken.None);
                 (text, collectedAt, took) = (all.ToArray(), time.GetTimestamp(), time.GetElapsedTime(start));
             }

@@ -5,22 +5,25 @@ namespace Colo.Hosting;
 /// <summary>Mutual TLS between operator and agents: a directory, or three files, or nothing.</summary>
 public class TlsOptions
 {
-    [Option("DIR", "holds tls.crt, tls.key and ca.crt, as a mounted secret of type kubernetes.io/tls does")]
+    [Option("DIR", "directory with tls.crt, tls.key and ca.crt, such as a mounted Secret of type kubernetes.io/tls")]
     public string Directory { get; init; } = "";
 
-    [Option("FILE", "own certificate with its intermediates (PEM)")]
+    [Option("FILE", "this program's certificate, with its intermediates (PEM)")]
     public string CertificateFile { get; init; } = "";
 
-    [Option("FILE", "its key (PEM)")]
+    [Option("FILE", "private key of the certificate (PEM)")]
     public string KeyFile { get; init; } = "";
 
-    [Option("FILE", "authorities that a peer's certificate must be signed by (PEM)")]
+    [Option("FILE", "CA certificates for verifying peers (PEM)")]
     public string CaFile { get; init; } = "";
 
-    [Option("NAMES", "DNS names of agents, separated by commas. With a node's name in front (node-a.colo-agent) a certificate is for that node alone. *: any")]
+    [Option(
+        "NAMES",
+        "DNS names in the certificates of agents, separated by commas. "
+            + "A node prefix (node-a.colo-agent) limits a certificate to that node. * allows any")]
     public IReadOnlyList<string> AgentNames { get; init; } = [CertificateNames.Agent];
 
-    [Option("true|false", "refuse agents whose certificate names no node")]
+    [Option("true|false", "reject agents whose certificate does not name a node")]
     public bool NodeNamesRequired { get; init; }
 
     public bool IsEnabled => Directory.Length > 0 || CertificateFile.Length > 0;

@@ -4,7 +4,7 @@ using Colo.Linux;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>What tells this agent process, and the storage it serves, from any other of the same node name.</summary>
+/// <summary>Distinguishes this process and its storage from others with the same node name.</summary>
 public sealed class AgentIdentity
 {
     private const string FileName = ".agent-id";
@@ -16,20 +16,19 @@ public sealed class AgentIdentity
 
     public DateTimeOffset Started { get; } = TimeProvider.System.GetUtcNow();
 
-    /// <summary>Kept in the first pool: the same over restarts of this agent, another one for an agent on other disks.</summary>
+    /// <summary>Stored in the first pool. It survives restarts, and differs for an agent on other disks.</summary>
     public string Storage { get; }
 
-    /// <summary>If the pool hangs or fails, the agent serves the other pools all the same. The probe of the pool reports what is wrong.</summary>
+    /// <summary>Uses a temporary ID if the pool hangs or fails, so that the agent can still serve its other pools.</summary>
     public static AgentIdentity Open(AgentOptions options)
     {
         string pool = options.Pools.OrderBy(p => p.Key, StringComparer.Ordinal).First().Value;
-        string made = Guid.NewGuid().ToString("N");
-        Task<string> kept = FileThread.RunAsync(() => Keep(pool, made));
-        return new(kept.Wait(options.Limits.ProbeTimeout) ? kept.Result : made);
+        string newId = Guid.NewGuid().ToString("N");
+        Task<string> stored = FileThread.RunAsync(() => ReadOrStore(pool, newId));
+        return new(stored.Wait(options.Limits.ProbeTimeout) ? stored.Result : newId);
     }
 
-    /// <returns>The ID that the pool has, or from now on the new one.</returns>
-    private static string Keep(string pool, string made)
+    private static string ReadOrStore(string pool, string newId)
     {
         try
         {
@@ -40,14 +39,14 @@ public sealed class AgentIdentity
                 return Guid.Parse(Encoding.ASCII.GetString(known.Bytes.Span)).ToString("N");
             }
 
-            file.Write(Encoding.ASCII.GetBytes(made));
+            file.Write(Encoding.ASCII.GetBytes(newId));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The probe of the pool reports it.
         }
 
-        return made;
+        return newId;
     }
 
     private static bool IsId(ReadOnlySpan<byte> text) => Guid.TryParse(Encoding.ASCII.GetString(text), out _);

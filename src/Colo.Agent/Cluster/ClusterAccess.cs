@@ -5,8 +5,7 @@ using k8s.Exceptions;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>The way to the Kubernetes API, where this agent lives in a cluster: one client for the record of every volume and for the
-/// node's Lease. Owns the client.</summary>
+/// <summary>Owns the Kubernetes client, if the agent runs in a cluster. All records and the node's Lease share it.</summary>
 public sealed class ClusterAccess : IDisposable
 {
     private const string NamespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
@@ -20,12 +19,12 @@ public sealed class ClusterAccess : IDisposable
 
     public IKubernetes Client => client ?? throw new InvalidOperationException("this agent has no Kubernetes API");
 
-    /// <summary>Where this agent's own objects lie; volumes are in any.</summary>
+    /// <summary>The namespace of the agent's Lease. Volumes may be in any namespace.</summary>
     public string Namespace { get; }
 
     public TimeSpan RequestTimeout { get; }
 
-    /// <exception cref="OptionsException">Kubernetes is wanted, and what is said of it cannot be used.</exception>
+    /// <exception cref="OptionsException">Kubernetes is enabled, but its configuration is invalid.</exception>
     public static ClusterAccess Open(AgentOptions options)
     {
         TimeSpan timeout = options.Limits.KubernetesTimeout;
@@ -42,8 +41,8 @@ public sealed class ClusterAccess : IDisposable
                 ? KubernetesClientConfiguration.BuildConfigFromConfigFile(options.Kubeconfig)
                 : KubernetesClientConfiguration.InClusterConfig();
 
-            // One connection for everything (HTTP/2) would make everything wait for the death of that one to be noticed; without it, a
-            // request that ran out of time takes its connection along and the next one dials anew.
+            // With HTTP/2, all requests would wait until the one dead connection is detected. With HTTP/1.1, a request that times out
+            // closes its connection, and the next one opens a new one.
             configuration.DisableHttp2 = true;
             configuration.HttpClientTimeout = timeout;
             string @namespace = options.KubernetesNamespace.Length > 0 ? options.KubernetesNamespace
@@ -56,7 +55,8 @@ public sealed class ClusterAccess : IDisposable
             or System.Security.Cryptography.CryptographicException or YamlDotNet.Core.YamlException)
         {
             throw new OptionsException(
-                $"--kubernetes, --kubeconfig: {(options.Kubeconfig.Length > 0 ? options.Kubeconfig : "no service account")}: {e.Message}", e);
+                $"--kubernetes, --kubeconfig: {(options.Kubeconfig.Length > 0 ? options.Kubeconfig : "no service account")}: {e.Message}",
+                e);
         }
     }
 

@@ -13,11 +13,13 @@ using k8s.Models;
 namespace Colo.Agent.Cluster;
 
 /// <summary>
-/// Where --tls-signer says so: asks the cluster's certificate API for a certificate of this node's agent, with a key that never leaves the
-/// node, and asks again after two thirds of its time. Nothing listens before there is one; one that is there and good needs no API server.
+/// With --tls-signer, requests this agent's certificate from the cluster, and renews it after two thirds of its lifetime. The key never
+/// leaves the node. The listeners start only when there is a certificate. With a valid one, the agent starts without the API server.
 /// </summary>
-/// <remarks>The key is written before the certificate, and each by a rename: between the two the set does not load, and whoever reads it
-/// (<see cref="CertificateFiles"/>) keeps the former one, or asks here anew at the next start.</remarks>
+/// <remarks>
+/// The key is replaced before the certificate, each by a rename. In between they do not match. <see cref="CertificateFiles"/> then keeps
+/// the former pair, and a restarted agent requests a new one.
+/// </remarks>
 public sealed class NodeCertificate(
     ClusterAccess cluster, AgentOptions options, TimeProvider time, ILogger<NodeCertificate> log) : BackgroundService
 {
@@ -25,17 +27,17 @@ public sealed class NodeCertificate(
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A request that nobody has answered for so long is made anew: its signer may have lost it.</summary>
-    private static readonly TimeSpan AnswerBound = TimeSpan.FromMinutes(1);
+    /// <summary>An unanswered request is repeated after this time, because the signer may have lost it.</summary>
+    private static readonly TimeSpan SigningTimeout = TimeSpan.FromMinutes(1);
 
     private readonly AgentTlsOptions tls = options.Tls;
-    private string complaint = "";
+    private string lastError = "";
 
     private string Name => AgentCertificates.NameOf(options.NodeName);
 
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
-        while (tls.AsksForCertificate && DueReason() is { } reason && !await TryRenewAsync(reason, cancellationToken))
+        while (tls.RequestsCertificate && DueReason() is { } reason && !await TryRenewAsync(reason, cancellationToken))
         {
             await Task.Delay(RetryInterval, time, cancellationToken);
         }
@@ -45,7 +47,7 @@ public sealed class NodeCertificate(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        if (!tls.AsksForCertificate)
+        if (!tls.RequestsCertificate)
         {
             return;
         }
@@ -60,7 +62,7 @@ public sealed class NodeCertificate(
         }
     }
 
-    /// <summary>Why another certificate is asked for; null: the present one is good for a while.</summary>
+    /// <summary>Returns why a new certificate is needed, or null.</summary>
     private string? DueReason()
     {
         try
@@ -68,7 +70,8 @@ public sealed class NodeCertificate(
             CertificateSet present = CertificateSet.Parse(
                 File.ReadAllText(tls.CertificatePath), File.ReadAllText(tls.KeyPath), File.ReadAllText(tls.CaPath));
             TimeSpan lifetime = present.NotAfter - present.Leaf.NotBefore.ToUniversalTime();
-            return RefusalOf(present) ?? (present.NotAfter - lifetime / 3 < time.GetUtcNow().UtcDateTime ? $"it ends at {present.NotAfter:u}" : null);
+            return RefusalOf(present)
+                ?? (present.NotAfter - lifetime / 3 < time.GetUtcNow().UtcDateTime ? $"it expires at {present.NotAfter:u}" : null);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)
         {
@@ -77,26 +80,29 @@ public sealed class NodeCertificate(
     }
 
     private string? RefusalOf(CertificateSet set) =>
-        set.Distrust(set.Leaf, set.Intermediates) ?? CertificateNames.Refusal(set.Leaf, [CertificateNames.Agent], options.NodeName, subjectRequired: true);
+        set.Distrust(set.Leaf, set.Intermediates)
+            ?? CertificateNames.Refusal(set.Leaf, [CertificateNames.Agent], options.NodeName, subjectRequired: true);
 
     private async Task<bool> TryRenewAsync(string reason, CancellationToken token)
     {
         try
         {
             await RenewAsync(token);
-            log.CertificateGiven(Name, reason);
-            complaint = "";
+            log.CertificateIssued(Name, reason);
+            lastError = "";
             return true;
         }
         catch (Exception e) when (!token.IsCancellationRequested
             && e is HttpOperationException or HttpRequestException or IOException or UnauthorizedAccessException or CryptographicException
                 or OperationCanceledException or TimeoutException)
         {
-            string message = e is HttpOperationException { Response: { } answer } ? $"{(int)answer.StatusCode} {answer.Content}" : e.GetBaseException().Message;
-            if (complaint != message)
+            string message = e is HttpOperationException { Response: { } answer }
+                ? $"{(int)answer.StatusCode} {answer.Content}"
+                : e.GetBaseException().Message;
+            if (lastError != message)
             {
-                complaint = message;
-                log.CertificateNotGiven(Name, reason, message);
+                lastError = message;
+                log.CertificateNotIssued(Name, reason, message);
             }
 
             return false;
@@ -107,27 +113,27 @@ public sealed class NodeCertificate(
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string keyPem = key.ExportPkcs8PrivateKeyPem();
-        string certificate = await AskAsync(key, token);
+        string certificate = await RequestAsync(key, token);
 
-        // Looked at before it replaces one that may be better.
+        // Validate it before it replaces a certificate that may still work.
         CertificateSet given = CertificateSet.Parse(certificate, keyPem, await File.ReadAllTextAsync(tls.CaPath, token));
         if (RefusalOf(given) is { } refusal)
         {
-            throw new CryptographicException($"the certificate that was given is not used: {refusal}");
+            throw new CryptographicException($"the issued certificate is not used: {refusal}");
         }
 
         PrivateFile.Replace(tls.KeyPath, keyPem);
         PrivateFile.Replace(tls.CertificatePath, certificate);
     }
 
-    /// <returns>PEM.</returns>
-    private async Task<string> AskAsync(ECDsa key, CancellationToken token)
+    /// <returns>The certificate as PEM.</returns>
+    private async Task<string> RequestAsync(ECDsa key, CancellationToken token)
     {
         CertificateRequest request = new($"CN={CertificateNames.Agent}", key, HashAlgorithmName.SHA256);
         SubjectAlternativeNameBuilder names = new();
         names.AddDnsName(Name);
         request.CertificateExtensions.Add(names.Build());
-        V1CertificateSigningRequest asked = await cluster.Client.CertificatesV1.CreateCertificateSigningRequestAsync(
+        V1CertificateSigningRequest created = await cluster.Client.CertificatesV1.CreateCertificateSigningRequestAsync(
             new()
             {
                 Metadata = new() { GenerateName = $"colo-agent-{options.NodeName.ToLowerInvariant()}-" },
@@ -140,10 +146,11 @@ public sealed class NodeCertificate(
             },
             cancellationToken: token);
         long start = time.GetTimestamp();
-        while (time.GetElapsedTime(start) < AnswerBound)
+        while (time.GetElapsedTime(start) < SigningTimeout)
         {
             await Task.Delay(PollInterval, time, token);
-            V1CertificateSigningRequest now = await cluster.Client.CertificatesV1.ReadCertificateSigningRequestAsync(asked.Metadata.Name, cancellationToken: token);
+            V1CertificateSigningRequest now =
+                await cluster.Client.CertificatesV1.ReadCertificateSigningRequestAsync(created.Metadata.Name, cancellationToken: token);
             if (now.Status?.Certificate is { Length: > 0 } certificate)
             {
                 return Encoding.ASCII.GetString(certificate);
@@ -151,10 +158,12 @@ public sealed class NodeCertificate(
 
             if (now.Status?.Conditions?.FirstOrDefault(c => c.Type is "Denied" or "Failed") is { } verdict)
             {
-                throw new CryptographicException($"{verdict.Type}: {verdict.Message} (CertificateSigningRequest {asked.Metadata.Name})");
+                throw new CryptographicException($"{verdict.Type}: {verdict.Message} (CertificateSigningRequest {created.Metadata.Name})");
             }
         }
 
-        throw new TimeoutException($"nobody signed the CertificateSigningRequest {asked.Metadata.Name} within {AnswerBound.TotalSeconds:0} s: does the operator run?");
+        throw new TimeoutException(
+            $"the CertificateSigningRequest {created.Metadata.Name} was not signed within {SigningTimeout.TotalSeconds:0} s. "
+            + "Check that the operator is running");
     }
 }

@@ -6,7 +6,7 @@ using k8s.Models;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>What became of the last attempt to renew the Lease.</summary>
+/// <summary>The result of the last attempt to renew the Lease.</summary>
 public enum NodeLeaseState
 {
     /// <summary>Not in a cluster, or not tried yet.</summary>
@@ -16,14 +16,14 @@ public enum NodeLeaseState
     /// <summary>The API server did not answer, or refused.</summary>
     Failing,
 
-    /// <summary>Another live process keeps the Lease of this node name.</summary>
+    /// <summary>Another running agent with this node name holds the Lease.</summary>
     HeldByAnother,
 }
 
 /// <summary>
-/// Keeps the Lease colo-agent-NODE, by which the operator finds this agent and sees that it lives: made where there is none, renewed
-/// every second once the agent is ready, taken over at once from this agent's own previous life, and from a stranger only after its
-/// renewals were seen to stop. It decides nothing about I/O: a Lease that cannot be renewed stops no guest.
+/// Creates the Lease colo-agent-NODE and renews it every second. The operator uses it to find this agent and to see that it is alive. A
+/// restarted agent takes over its own Lease at once, and another agent's only after the renewals have stopped. A failed renewal never
+/// affects guest I/O.
 /// </summary>
 public sealed class NodeLease(
     ClusterAccess cluster,
@@ -36,22 +36,20 @@ public sealed class NodeLease(
 {
     public const string NamePrefix = "colo-agent-";
     private const int DurationSeconds = 3;
+    private const string GrpcAnnotation = "colo.dev/grpc-address";
     private const string InstanceAnnotation = "colo.dev/agent-instance";
     private const string StorageAnnotation = "colo.dev/agent-storage";
     private const string StoppingAnnotation = "colo.dev/agent-stopping";
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan GoodbyeBound = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Duration = TimeSpan.FromSeconds(DurationSeconds);
 
     private V1Lease? held;
-    private (string ResourceVersion, string First, long Since) stranger = ("", "", 0);
+    private (string ResourceVersion, string First, long Since) otherHolder = ("", "", 0);
     private bool everHeld;
     private NodeLeaseState state;
 
     public NodeLeaseState State => state;
-
-    /// <summary>When it was last renewed, by the monotonic clock; null: never.</summary>
-    public long? RenewedAt { get; private set; }
 
     private string Name => NamePrefix + options.NodeName.ToLowerInvariant();
 
@@ -68,30 +66,30 @@ public sealed class NodeLease(
             using PeriodicTimer timer = new(Interval, time);
             do
             {
-                await KeepAsync(stoppingToken);
+                await TryRenewAsync(stoppingToken);
             }
             while (await timer.WaitForNextTickAsync(stoppingToken));
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {
-            await SayGoodbyeAsync();
+            await MarkStoppingAsync();
         }
     }
 
     /// <summary>
-    /// The operator sees the renewals stop, and that they stop in order: an operator that took office since knows it too, and does not take a
-    /// restart for a death. Where this fails, it is taken for one, which is safe.
+    /// Marks the Lease as stopping, so that even a newly elected operator does not mistake a restart for a crash. If this fails, the
+    /// operator assumes a crash, which is safe.
     /// </summary>
-    private async Task SayGoodbyeAsync()
+    private async Task MarkStoppingAsync()
     {
         if (held is not null)
         {
-            using CancellationTokenSource bound = new(GoodbyeBound);
-            await KeepAsync(bound.Token).ContinueWith(_ => { }, TaskScheduler.Default);
+            using CancellationTokenSource bound = new(StoppingTimeout);
+            await TryRenewAsync(bound.Token).ContinueWith(_ => { }, TaskScheduler.Default);
         }
     }
 
-    /// <summary>A Lease says "call me": not before adoption is over and gRPC listens.</summary>
+    /// <summary>The Lease invites calls, so it is only written after the agent has started.</summary>
     private async Task ReadyAsync(CancellationToken token)
     {
         TaskCompletionSource ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -99,7 +97,7 @@ public sealed class NodeLease(
         await ready.Task.WaitAsync(token);
     }
 
-    private async Task KeepAsync(CancellationToken token)
+    private async Task TryRenewAsync(CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(cluster.RequestTimeout);
@@ -108,14 +106,13 @@ public sealed class NodeLease(
             held = await RenewAsync(limit.Token);
             if (held is not null)
             {
-                RenewedAt = time.GetTimestamp();
                 everHeld = true;
-                Become(NodeLeaseState.Held, "");
+                SetState(NodeLeaseState.Held, "");
             }
         }
         catch (HttpOperationException e) when (e.Response.StatusCode == System.Net.HttpStatusCode.Conflict)
         {
-            // Somebody else changed it: read it at the next turn.
+            // Another client changed the Lease. Read it again next time.
             held = null;
         }
         catch (Exception e) when (!token.IsCancellationRequested)
@@ -124,21 +121,23 @@ public sealed class NodeLease(
             string reason = e is OperationCanceledException ? $"no answer within {cluster.RequestTimeout.TotalSeconds:0.#} s"
                 : e is HttpOperationException { Response: { } response } ? $"{(int)response.StatusCode} {response.Content}"
                 : e.GetBaseException().Message;
-            Become(NodeLeaseState.Failing, reason);
+            SetState(NodeLeaseState.Failing, reason);
         }
     }
 
-    /// <returns>The Lease as written; null where it is another's.</returns>
+    /// <returns>The written Lease, or null if another agent holds it.</returns>
     private async Task<V1Lease?> RenewAsync(CancellationToken token)
     {
         V1Lease? found = held ?? await FindAsync(token);
         if (found is null)
         {
-            return await cluster.Client.CoordinationV1.CreateNamespacedLeaseAsync(Written(null), cluster.Namespace, cancellationToken: token);
+            return await cluster.Client.CoordinationV1.CreateNamespacedLeaseAsync(
+                Written(null), cluster.Namespace, cancellationToken: token);
         }
 
         return MayWrite(found)
-            ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseAsync(Written(found), Name, cluster.Namespace, cancellationToken: token)
+            ? await cluster.Client.CoordinationV1.ReplaceNamespacedLeaseAsync(
+                Written(found), Name, cluster.Namespace, cancellationToken: token)
             : null;
     }
 
@@ -165,28 +164,28 @@ public sealed class NodeLease(
         }
 
         string version = found.Metadata.ResourceVersion;
-        if (stranger.ResourceVersion != version)
+        if (otherHolder.ResourceVersion != version)
         {
-            stranger = (version, stranger.First.Length > 0 ? stranger.First : version, time.GetTimestamp());
+            otherHolder = (version, otherHolder.First.Length > 0 ? otherHolder.First : version, time.GetTimestamp());
         }
 
-        if (time.GetElapsedTime(stranger.Since) >= Duration)
+        if (time.GetElapsedTime(otherHolder.Since) >= Duration)
         {
-            stranger = ("", "", 0);
+            otherHolder = ("", "", 0);
             return true;
         }
 
-        if (stranger.First != version)
+        if (otherHolder.First != version)
         {
-            Become(NodeLeaseState.HeldByAnother, found.GetAnnotation(GrpcAnnotation) ?? "");
-            StopWhereNew();
+            SetState(NodeLeaseState.HeldByAnother, found.GetAnnotation(GrpcAnnotation) ?? "");
+            ExitIfNewer();
         }
 
         return false;
     }
 
-    /// <summary>Two live agents of one name would both be "the primary on this node": the one that came later goes, before anybody calls it.</summary>
-    private void StopWhereNew()
+    /// <summary>Two agents with one node name could both act as the primary. The newer one exits before it gets a call.</summary>
+    private void ExitIfNewer()
     {
         if (!everHeld)
         {
@@ -197,7 +196,7 @@ public sealed class NodeLease(
 
     private V1Lease Written(V1Lease? former)
     {
-        bool isSameLife = former?.GetAnnotation(InstanceAnnotation) == identity.Instance;
+        bool isSameProcess = former?.GetAnnotation(InstanceAnnotation) == identity.Instance;
         DateTime now = time.GetUtcNow().UtcDateTime;
         V1Lease lease = new()
         {
@@ -207,8 +206,8 @@ public sealed class NodeLease(
                 HolderIdentity = options.NodeName,
                 LeaseDurationSeconds = DurationSeconds,
                 RenewTime = now,
-                AcquireTime = isSameLife ? former!.Spec?.AcquireTime : now,
-                LeaseTransitions = (former?.Spec?.LeaseTransitions ?? 0) + (former is null || isSameLife ? 0 : 1),
+                AcquireTime = isSameProcess ? former!.Spec?.AcquireTime : now,
+                LeaseTransitions = (former?.Spec?.LeaseTransitions ?? 0) + (former is null || isSameProcess ? 0 : 1),
             },
         };
         lease.Metadata.ManagedFields = null;
@@ -223,10 +222,8 @@ public sealed class NodeLease(
         return lease;
     }
 
-    private const string GrpcAnnotation = "colo.dev/grpc-address";
-
-    /// <summary>One line for each change: an API server that is away for an hour is not a log of 3600 lines.</summary>
-    private void Become(NodeLeaseState next, string reason)
+    /// <summary>Logs only changes, so that an outage of the API server does not flood the log.</summary>
+    private void SetState(NodeLeaseState next, string reason)
     {
         if (next == state)
         {

@@ -3,19 +3,18 @@ using Colo.Replication;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>Where the record of each volume is kept, as its Prepare said: a file of the embedded control plane, or its object in
-/// Kubernetes.</summary>
+/// <summary>Selects the store of a volume's record: a file (coloctl local) or the volume's Kubernetes object.</summary>
 public sealed class RecordStores(ClusterAccess cluster)
 {
-    /// <summary>A volume whose object this agent cannot reach has a store that never answers: its guest's I/O is held, not lost.</summary>
+    /// <summary>Without a Kubernetes client, the store of an object always fails. Guest I/O is then held, not lost.</summary>
     public IVolumeRecordStore Of(ReplicaSpec spec) =>
         !spec.ArbiterKubernetes ? new VolumeRecordFile(spec.ArbiterDirectory, spec.Uid)
         : cluster.IsEnabled
             ? new VolumeRecordObject(
                 cluster.Client, spec.Namespace, spec.Name, spec.Uid, new() { RequestTimeout = cluster.RequestTimeout })
-        : new SilentStore(spec);
+        : new UnavailableStore(spec);
 
-    private sealed class SilentStore(ReplicaSpec spec) : IVolumeRecordStore
+    private sealed class UnavailableStore(ReplicaSpec spec) : IVolumeRecordStore
     {
         public string Location => $"{spec.Namespace}/{spec.Name} in Kubernetes";
 

@@ -2,12 +2,12 @@ using System.Net;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>What others are told to dial, for a listener of this process.</summary>
+/// <summary>The address at which others reach a listener of this process.</summary>
 public static class AdvertisedAddress
 {
-    /// <param name="configured">host:port, wins; its port 0 means "whatever port was bound". Empty: nothing is configured.</param>
-    /// <param name="bound">Where the listener is.</param>
-    /// <param name="nodeIp">In place of a wildcard; empty: unknown.</param>
+    /// <param name="configured">A host:port that takes precedence, or empty. Port 0 stands for the bound port.</param>
+    /// <param name="bound">The listener's endpoint.</param>
+    /// <param name="nodeIp">Replaces a wildcard address. Empty if unknown.</param>
     public static string Of(string configured, IPEndPoint bound, string nodeIp)
     {
         if (configured.Length > 0)
@@ -17,6 +17,8 @@ public static class AdvertisedAddress
         }
 
         bool isWildcard = bound.Address.Equals(IPAddress.Any) || bound.Address.Equals(IPAddress.IPv6Any);
-        return isWildcard && IPAddress.TryParse(nodeIp, out IPAddress? node) ? new IPEndPoint(node, bound.Port).ToString() : bound.ToString();
+        return isWildcard && IPAddress.TryParse(nodeIp, out IPAddress? node)
+            ? new IPEndPoint(node, bound.Port).ToString()
+            : bound.ToString();
     }
 }

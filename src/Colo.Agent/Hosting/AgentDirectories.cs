@@ -3,7 +3,7 @@ using Colo.Linux;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Other users of the node can neither read nor replace what the agent keeps. This is checked before the agent opens anything.</summary>
+/// <summary>Makes sure at startup that other users of the node can neither read nor replace the agent's files.</summary>
 public static class AgentDirectories
 {
     /// <summary>A guest that is not root reaches its socket through this directory. It cannot list the others.</summary>
@@ -41,7 +41,7 @@ public static class AgentDirectories
             // Without memory for buffers, they are kept in the pool.
         }
 
-        // Another user may have created it since the first look.
+        // Another user may have created it since the first check.
         PrivateDirectory.Require(options.MemoryBufferDirectory);
     }
 }

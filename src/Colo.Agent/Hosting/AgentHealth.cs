@@ -5,9 +5,11 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Ready: every pool takes a small write in time, adoption is over, and nobody else bears the node's name. A faulted volume does not
-/// make the node unready, the others are served; nor does an API server that is away.</summary>
-public sealed class AgentHealth(PoolProbe pools, VolumeCatalog volumes, NodeLease lease) : IHealthCheck
+/// <summary>
+/// The agent is ready if its pools are healthy, its replicas are adopted and no other agent has its node name. A faulted volume or an
+/// unreachable API server does not make it unready.
+/// </summary>
+public sealed class AgentHealth(PoolProbe pools, ReplicaRegistry volumes, NodeLease lease) : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {

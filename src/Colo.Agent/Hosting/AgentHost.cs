@@ -13,17 +13,17 @@ using Prometheus;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Composes the process: one Add a module, then the endpoints.</summary>
+/// <summary>Registers the agent's services and endpoints.</summary>
 public static class AgentHost
 {
-    /// <summary>For the listeners, after the disks are closed.</summary>
+    /// <summary>The time for stopping the listeners, after the disks are closed.</summary>
     private static readonly TimeSpan AfterDraining = TimeSpan.FromSeconds(5);
 
     /// <exception cref="OptionsException">Something that the options name cannot be used.</exception>
     public static WebApplication Build(AgentOptions options)
     {
-        // The host would watch everything below its content root for a changed appsettings.json: were a pool below it, each guest
-        // write would wake the watcher (at queue depth 1 that halved the rate).
+        // By default the host watches its whole content root for configuration changes. With a pool below it, every guest write would wake
+        // the watcher, which halves the rate at queue depth 1.
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(new WebApplicationOptions
         {
             ApplicationName = "colo-agent",
@@ -59,12 +59,12 @@ public static class AgentHost
         return app;
     }
 
-    /// <summary>A set that never was one is a mistake of who installs; one that goes bad later is not.</summary>
+    /// <summary>Invalid certificates at startup are a configuration error. If they become invalid later, the agent keeps running.</summary>
     private static void RequireCertificates(AgentTlsOptions tls, CertificateFiles certificates)
     {
         try
         {
-            _ = tls.IsEnabled && !tls.AsksForCertificate ? certificates.Current : null;
+            _ = tls.IsEnabled && !tls.RequestsCertificate ? certificates.Current : null;
         }
         catch (CryptographicException e)
         {
@@ -76,12 +76,12 @@ public static class AgentHost
     {
         ClusterAccess cluster = ClusterAccess.Open(options);
         builder.Services.AddSingleton(cluster);
-        if (options.Tls.AsksForCertificate && !cluster.IsEnabled)
+        if (options.Tls.RequestsCertificate && !cluster.IsEnabled)
         {
-            throw new OptionsException("--tls-signer: asks the Kubernetes API, which this agent is started without (--kubernetes)");
+            throw new OptionsException("--tls-signer: needs the Kubernetes API (--kubernetes)");
         }
 
-        // The first service that is started: what listens needs it.
+        // This service starts first, because the listeners need the certificate.
         builder.Services.AddHostedService<NodeCertificate>();
         builder.Services.AddSingleton(_ => AgentIdentity.Open(options));
         builder.Services.AddSingleton<RecordStores>();
@@ -106,9 +106,9 @@ public static class AgentHost
         builder.Services.AddSingleton<NbdListeners>();
         builder.Services.AddSingleton<BufferMemory>();
         builder.Services.AddSingleton<IReplicaEnvironment, AgentEnvironment>();
-        builder.Services.AddSingleton<VolumeCatalog>();
-        builder.Services.AddSingleton<IVolumes>(services => services.GetRequiredService<VolumeCatalog>());
-        builder.Services.AddHostedService(services => services.GetRequiredService<VolumeCatalog>());
+        builder.Services.AddSingleton<ReplicaRegistry>();
+        builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
+        builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());
     }
 
     private static void AddAgentService(this WebApplicationBuilder builder)

@@ -9,8 +9,10 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>gRPC on HTTP/2 (mutual TLS over TCP where configured; a unix socket is guarded by its directory), metrics on HTTP/1.1 apart
-/// from it: gRPC refuses HTTP/1.1, so the metrics port cannot steer volumes.</summary>
+/// <summary>
+/// The HTTP listeners. gRPC uses HTTP/2, with mutual TLS over TCP if configured. A unix socket is protected by its directory. The metrics
+/// port speaks only HTTP/1.1, which gRPC rejects, so it cannot be used to control volumes.
+/// </summary>
 public static class AgentListeners
 {
     public static void AddAgentListeners(this WebApplicationBuilder builder, AgentOptions options)
@@ -57,7 +59,7 @@ public static class AgentListeners
     {
         if (address.UnixPath is { } path)
         {
-            // A socket file that a killed agent left behind; the replicas' own locks guard against a second live agent.
+            // Remove the socket of a killed agent. The locks on the disks protect against a second running agent.
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);
             File.Delete(path);
             kestrel.ListenUnixSocket(path, configure);
@@ -68,7 +70,7 @@ public static class AgentListeners
         }
     }
 
-    /// <summary>Asked for each handshake, so that a renewed certificate counts from the next connection on.</summary>
+    /// <summary>Reads the certificates at each handshake, so that a renewal applies to the next connection.</summary>
     private static TlsHandshakeCallbackOptions Mutual(CertificateFiles certificates, PeerNames peers) => new()
     {
         HandshakeTimeout = ListenerLimits.TlsHandshake,

@@ -3,7 +3,7 @@ using Grpc.Core.Interceptors;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Refuses a caller whose certificate is one of ours but not the operator's (an agent's, say), with PERMISSION_DENIED and the names.</summary>
+/// <summary>Rejects a gRPC caller whose certificate is trusted but is not the operator's, with PERMISSION_DENIED.</summary>
 public sealed class CallerCheck(PeerNames peers) : Interceptor
 {
     public override Task<TResponse> UnaryServerHandler<TRequest, TResponse>(
@@ -45,9 +45,10 @@ public sealed class CallerCheck(PeerNames peers) : Interceptor
     private void Require(ServerCallContext context)
     {
         ConnectionInfo connection = context.GetHttpContext().Connection;
-        if (peers.RefusalOfOperator(connection.ClientCertificate, isTcp: connection.RemoteIpAddress is not null, context.Peer) is { } refusal)
+        if (peers.RefusalOfOperator(connection.ClientCertificate, isTcp: connection.RemoteIpAddress is not null, context.Peer)
+            is { } refusal)
         {
-            // A connection keeps the certificate that it began with: whoever mends it must come by another.
+            // A connection keeps its certificate, so a caller with a corrected one needs a new connection.
             connection.RequestClose();
             throw new RpcException(new Status(StatusCode.PermissionDenied, refusal));
         }

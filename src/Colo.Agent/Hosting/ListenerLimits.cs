@@ -6,47 +6,50 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>What strangers may take of the agent's HTTP listeners, each bound with its reason.</summary>
+/// <summary>Limits that protect the HTTP listeners from untrusted clients.</summary>
 public static class ListenerLimits
 {
-    /// <summary>Connections of the gRPC listener: operators (leader, standby, their successors), people's coloctl, probes.</summary>
+    /// <summary>Maximum number of gRPC connections: for operators (leader, standby, their successors), coloctl and probes.</summary>
     public const int GrpcConnections = 256;
 
-    /// <summary>Connections of the metrics listener: Prometheus, perhaps two of them, and the kubelet's probes. If all are taken, a new one replaces
-    /// the oldest of the address that has the most.</summary>
+    /// <summary>Maximum number of connections for Prometheus and the kubelet's probes, see <see cref="ReplaceableConnections"/>.</summary>
     public const int MetricsConnections = 64;
 
-    /// <summary>Connections of the gRPC listener whose peers have not shown an operator's certificate. A new one replaces the oldest of the address that
-    /// has the most. So silent connections do not keep out an operator that has the same address.</summary>
+    /// <summary>
+    /// Maximum number of gRPC connections without an operator's certificate. They are <see cref="ReplaceableConnections"/>, so idle ones
+    /// cannot lock out an operator, even from the same address.
+    /// </summary>
     public const int Handshakes = 64;
 
-    /// <summary>Of one address on the gRPC listener, with an operator's certificate: an operator opens more than one where more than <see cref="StreamsPerConnection"/> calls are under way.</summary>
+    /// <summary>
+    /// Maximum number of operator connections per client IP. An operator opens another one for every <see cref="StreamsPerConnection"/>
+    /// concurrent calls.
+    /// </summary>
     public const int ConnectionsPerAddress = 32;
 
-    /// <summary>Calls at the same time on one connection.</summary>
+    /// <summary>Maximum number of concurrent calls per connection.</summary>
     public const int StreamsPerConnection = 100;
 
     /// <summary>The largest request, Prepare, has a handful of names, each of at most 253 characters.</summary>
     public const int MaxMessageBytes = 64 << 10;
 
-    /// <summary>Of one call, or scrape. Above a message's bound, so that gRPC refuses a large one in its own words before it comes.</summary>
+    /// <summary>Larger than <see cref="MaxMessageBytes"/>, so that gRPC rejects a large message first, with its own error.</summary>
     public const int MaxBodyBytes = 1 << 20;
 
-    /// <summary>From the first byte to the end of TLS's handshake. A peer that is slower is not slow but hostile, or gone.</summary>
+    /// <summary>The timeout of a TLS handshake. A slower peer is hostile or dead.</summary>
     public static readonly TimeSpan TlsHandshake = TimeSpan.FromSeconds(10);
 
-    /// <summary>From a request's first byte to the end of its headers.</summary>
+    /// <summary>The timeout for receiving the headers of a request.</summary>
     public static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(10);
 
-    /// <summary>A connection on which nothing is under way is closed after it. A stream of Watch is under way. Prometheus and coloctl connect
-    /// again.</summary>
+    /// <summary>Idle connections are closed after this time. An open Watch is not idle. Prometheus and coloctl reconnect.</summary>
     public static readonly TimeSpan Idle = TimeSpan.FromSeconds(15);
 
-    /// <summary>A peer that is gone without a word is found out by pings, so that its streams of Watch do not stay.</summary>
+    /// <summary>Pings detect dead peers, so that their Watch streams are closed.</summary>
     public static readonly TimeSpan PingInterval = TimeSpan.FromSeconds(10);
     public static readonly TimeSpan PingAnswer = TimeSpan.FromSeconds(10);
 
-    /// <summary>Key of a connection's item.</summary>
+    /// <summary>The key in a connection's items for the action that makes it irreplaceable.</summary>
     private static readonly object LeaveReplaceable = new();
 
     public static void Apply(KestrelServerLimits limits)
@@ -59,7 +62,7 @@ public static class ListenerLimits
         limits.Http2.KeepAlivePingTimeout = PingAnswer;
     }
 
-    /// <summary>Closes a connection above a bound. Behind TLS it counts only operators. A peer with another certificate can still be replaced.</summary>
+    /// <summary>Closes connections above the limit. With TLS only operators count, and other peers stay replaceable.</summary>
     public static void LimitConnections(this ListenOptions listen, int most, ListenerRefusals refusals, PeerNames peers)
     {
         ConnectionCounts counts = new(most, ConnectionsPerAddress);
@@ -94,8 +97,10 @@ public static class ListenerLimits
         });
     }
 
-    /// <summary>For peers that have proved nothing: probes and scrapes, and before the end of a TLS handshake. Silent connections must not keep out the
-    /// kubelet, which would restart the agent, nor the operator.</summary>
+    /// <summary>
+    /// Limits unauthenticated connections: probes, scrapes and TLS handshakes. Idle ones must not lock out the operator, or the kubelet,
+    /// which would restart the agent.
+    /// </summary>
     public static void ReplaceConnections(this ListenOptions listen, int most, ListenerRefusals refusals)
     {
         ReplaceableConnections places = new(most);

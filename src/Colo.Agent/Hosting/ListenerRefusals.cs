@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Closes connections for which a listener has no place, counts them, and logs a bounded number.</summary>
+/// <summary>Closes a connection above a listener's limit, with a rate-limited log message.</summary>
 public sealed class ListenerRefusals(TimeProvider time, ILogger<ListenerRefusals> log)
 {
     private readonly PeerLogLimit limit = new(time);

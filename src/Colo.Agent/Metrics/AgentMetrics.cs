@@ -7,8 +7,7 @@ using Prometheus;
 namespace Colo.Agent.Metrics;
 
 /// <summary>
-/// /metrics under the names of the design (prefix colo_; labels volume, namespace, node). Nothing is counted here: each scrape copies
-/// what the volumes know, so that the way of a write carries no metrics library.
+/// The metrics of the volumes. Each scrape copies the replicas' own counters, so that no metrics library runs on the write path.
 /// </summary>
 public sealed class AgentMetrics
 {
@@ -16,7 +15,7 @@ public sealed class AgentMetrics
     private static readonly string[] OpLabels = [.. Labels, "op"];
     private static readonly string[] ErrorLabels = [.. Labels, "error"];
 
-    private readonly IVolumes volumes;
+    private readonly IReplicaRegistry volumes;
     private readonly CollectorRegistry registry;
     private readonly Lock guard = new();
     private HashSet<string[]> known = new(new LabelComparer());
@@ -43,47 +42,46 @@ public sealed class AgentMetrics
     private readonly Gauge verifyRatio;
     private readonly Counter verifyDifferent;
 
-    /// <summary>What was copied before, of each source: a new source (a promotion, a restart of the volume) begins at zero.</summary>
+    /// <summary>The value last copied from each <see cref="VolumeCounters.Source"/>.</summary>
     private readonly ConditionalWeakTable<object, StrongBox<long>> verifyCopied = [];
     private readonly Counter promotions;
     private readonly BucketHistogram latency;
     private readonly Gauge promotionDuration;
 
-    public AgentMetrics(IVolumes volumes, CollectorRegistry registry)
+    public AgentMetrics(IReplicaRegistry volumes, CollectorRegistry registry)
     {
         this.volumes = volumes;
         this.registry = registry;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
-        inSync = make.CreateGauge("colo_volume_in_sync", "1 where the secondary holds every acknowledged write", Labels);
-        connected = make.CreateGauge("colo_volume_connected", "1 where primary and secondary are connected", Labels);
-        primary = make.CreateGauge("colo_volume_primary", "1 where this node's replica is the primary", Labels);
-        term = make.CreateGauge("colo_volume_term", "term under which the replica was opened", Labels);
+        inSync = make.CreateGauge("colo_volume_in_sync", "1 if the secondary holds every acknowledged write", Labels);
+        connected = make.CreateGauge("colo_volume_connected", "1 if primary and secondary are connected", Labels);
+        primary = make.CreateGauge("colo_volume_primary", "1 if this node's replica is the primary", Labels);
+        term = make.CreateGauge("colo_volume_term", "current term of the replica", Labels);
         suspended = make.CreateGauge("colo_volume_suspended", "1 while acknowledgements of writes are held", Labels);
-        bytesOutOfSync = make.CreateGauge("colo_volume_bytes_out_of_sync", "bytes that the secondary misses, where known", Labels);
+        bytesOutOfSync = make.CreateGauge("colo_volume_bytes_out_of_sync", "bytes that the secondary lacks, if known", Labels);
         requests = make.CreateCounter("colo_io_requests_total", "requests of the guest", OpLabels);
         bytes = make.CreateCounter("colo_io_bytes_total", "bytes that the guest's requests covered", OpLabels);
         latency = new(
-            make, "colo_io_latency_seconds", "from receiving a request of the guest to its answer by the device", OpLabels);
+            make, "colo_io_latency_seconds", "latency of guest requests, from receipt to completion", OpLabels);
         ioErrors = make.CreateCounter("colo_io_errors_total", "requests of the guest answered with an error", OpLabels);
-        errors = make.CreateCounter("colo_replication_errors_total", "errors latched, by name (the seven errors)", ErrorLabels);
+        errors = make.CreateCounter("colo_replication_errors_total", "replication errors, by name", ErrorLabels);
         checkpoints = make.CreateCounter("colo_checkpoint_total", "checkpoints completed", Labels);
         checkpointPause = new(make, "colo_checkpoint_pause_seconds", "how long checkpoints held guest writes", Labels);
         forwards = new(
-            make, "colo_replication_forward_latency_seconds", "from sending a write to the secondary to its answer", Labels);
-        checkpointAge = make.CreateGauge("colo_checkpoint_age_seconds", "since the last checkpoint", Labels);
-        bufferBytes = make.CreateGauge("colo_buffer_bytes", "bytes that active and hidden disk take", Labels);
-        bufferLimit = make.CreateGauge("colo_buffer_limit_bytes", "limit of active and hidden disk", Labels);
-        resyncRatio = make.CreateGauge("colo_resync_ratio", "share of the running resync that is done; 1 where none runs", Labels);
+            make, "colo_replication_forward_latency_seconds", "latency of writes to the secondary", Labels);
+        checkpointAge = make.CreateGauge("colo_checkpoint_age_seconds", "time since the last checkpoint", Labels);
+        bufferBytes = make.CreateGauge("colo_buffer_bytes", "size of the checkpoint buffers (active and hidden disk)", Labels);
+        bufferLimit = make.CreateGauge("colo_buffer_limit_bytes", "size limit of the checkpoint buffers", Labels);
+        resyncRatio = make.CreateGauge("colo_resync_ratio", "share of the running resync that is done; 1 if none runs", Labels);
         resyncRemaining = make.CreateGauge("colo_resync_bytes_remaining", "bytes left of the running resync", Labels);
         resyncRate = make.CreateGauge("colo_resync_bytes_per_second", "rate of the running resync", Labels);
-        verifyRatio = make.CreateGauge("colo_verify_ratio", "share of the disk that the running verify has compared; 1 if none runs", Labels);
+        verifyRatio = make.CreateGauge("colo_verify_ratio", "share of the running verify that is done; 1 if none runs", Labels);
         verifyDifferent = make.CreateCounter(
-            "colo_verify_different_bytes_total", "bytes in blocks of the secondary's disk that a verify found different from the primary's", Labels);
+            "colo_verify_different_bytes_total", "bytes in blocks that a verify found different on the two disks", Labels);
         promotions = make.CreateCounter("colo_promotion_total", "promotions of this node's replica", Labels);
-        promotionDuration = make.CreateGauge("colo_promotion_duration_seconds", "from the call to serving, last promotion", Labels);
+        promotionDuration = make.CreateGauge("colo_promotion_duration_seconds", "duration of the last promotion, until serving", Labels);
     }
 
-    /// <summary>Copies at each scrape from now on.</summary>
     public void Register() => registry.AddBeforeCollectCallback(Copy);
 
     private void Copy()
@@ -136,7 +134,7 @@ public sealed class AgentMetrics
         }
         else
         {
-            // The end of a resync counts as a checkpoint, also where no other one follows.
+            // The end of a resync counts as a checkpoint, even for a volume without checkpoints.
             checkpointAge.RemoveLabelled(labels);
         }
 
@@ -147,7 +145,9 @@ public sealed class AgentMetrics
         resyncRemaining.WithLabels(labels).Set(resync is null ? 0 : resync.TotalBytes - resync.DoneBytes);
         resyncRate.WithLabels(labels).Set(resync?.BytesPerSecond ?? 0);
         verifyRatio.WithLabels(labels).Set(
-            status.Verify is { State: Contracts.VerifyState.Running, TotalBytes: > 0 } verify ? (double)verify.CheckedBytes / verify.TotalBytes : 1);
+            status.Verify is { State: Contracts.VerifyState.Running, TotalBytes: > 0 } verify
+                ? (double)verify.CheckedBytes / verify.TotalBytes
+                : 1);
         promotions.WithLabels(labels).IncTo(status.FailoverDuration is null ? 0 : 1);
         promotionDuration.WithLabels(labels).Set(status.FailoverDuration?.ToTimeSpan().TotalSeconds ?? 0);
     }

@@ -5,14 +5,14 @@ using Prometheus;
 namespace Colo.Agent.Metrics;
 
 /// <summary>
-/// A histogram copied from buckets that somebody else counts (powers of two of a microsecond). Counts are exact; the sum is that of the
-/// buckets' middles.
+/// Copies <see cref="LatencyBuckets"/> into a Prometheus histogram. The counts are exact. The sum is estimated from the midpoints of the
+/// buckets.
 /// </summary>
 internal sealed class BucketHistogram
 {
     private readonly Histogram histogram;
 
-    /// <summary>What was copied before, of each source and child: a new source (a promotion, a restart of the volume) begins at zero.</summary>
+    /// <summary>The counts last copied from each source. A new source (after a promotion or a reopen) starts at zero.</summary>
     private readonly ConditionalWeakTable<object, Dictionary<string, long[]>> copied = [];
 
     public BucketHistogram(MetricFactory make, string name, string help, string[] labels) => histogram = make.CreateHistogram(
@@ -21,9 +21,7 @@ internal sealed class BucketHistogram
         labels,
         new HistogramConfiguration { Buckets = [.. LatencyBuckets.UpperBounds.Select(b => b.TotalSeconds)] });
 
-    /// <param name="source">Whose counts these are; they only grow.</param>
-    /// <param name="now">Its counts.</param>
-    /// <param name="labels">Of the child that shows them.</param>
+    /// <summary>Adds what the source has counted since the last copy.</summary>
     public void Copy(object source, IReadOnlyList<long> now, string[] labels)
     {
         if (now.Count == 0)
@@ -48,7 +46,7 @@ internal sealed class BucketHistogram
         }
     }
 
-    /// <summary>Takes away every child whose labels begin so.</summary>
+    /// <summary>Removes every series that starts with these labels.</summary>
     public void Forget(string[] labels)
     {
         foreach (string[] child in histogram.GetAllLabelValues().Where(v => v.AsSpan(0, labels.Length).SequenceEqual(labels)).ToArray())

@@ -7,7 +7,7 @@ using Prometheus;
 
 namespace Colo.Agent.Metrics;
 
-/// <summary>What /metrics says of the node: its pools, its Lease, its certificate, and whom it did not believe. Copied at each scrape.</summary>
+/// <summary>The metrics of the node: pools, Lease, certificate and rejected peers. Copied at each scrape.</summary>
 public sealed class NodeMetrics
 {
     private static readonly string[] Node = ["node"];
@@ -32,16 +32,15 @@ public sealed class NodeMetrics
         this.registry = registry;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
         string[] pool = [.. Node, "pool"];
-        poolHealthy = make.CreateGauge("colo_pool_healthy", "1 where the last small write and fdatasync succeeded in time", pool);
+        poolHealthy = make.CreateGauge("colo_pool_healthy", "1 if the last small write and fdatasync succeeded in time", pool);
         poolFree = make.CreateGauge("colo_pool_free_bytes", "free bytes of the pool's file system", pool);
         poolTotal = make.CreateGauge("colo_pool_total_bytes", "size of the pool's file system", pool);
-        leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 where the node's Lease was renewed at the last attempt", Node);
-        certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's own certificate ends", Node);
+        leaseHeld = make.CreateGauge("colo_agent_lease_held", "1 if the node's Lease was renewed at the last attempt", Node);
+        certificateEnd = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the agent's certificate expires", Node);
         refused = make.CreateCounter(
-            "colo_tls_refused_total", "TLS handshakes and callers refused by their certificates, by where", [.. Node, "where"]);
+            "colo_tls_refused_total", "peers rejected because of their certificates, by kind of connection", [.. Node, "where"]);
     }
 
-    /// <summary>Copies at each scrape from now on.</summary>
     public void Register() => registry.AddBeforeCollectCallback(Copy);
 
     private void Copy()

@@ -2,7 +2,7 @@ using System.Net;
 
 namespace Colo.Agent.Options;
 
-/// <summary>Mistakes that would only show later are reported at start.</summary>
+/// <summary>Validates the options at startup.</summary>
 public sealed partial class AgentOptions
 {
     /// <summary>sockaddr_un holds 108 bytes; a volume's socket adds its uid (63) and "-vmview.sock".</summary>
@@ -19,12 +19,12 @@ public sealed partial class AgentOptions
     {
         if (!IsName(NodeName, MaxNodeNameLength))
         {
-            yield return $"--node-name: 1-{MaxNodeNameLength} of [a-zA-Z0-9.-], not '{NodeName}'";
+            yield return $"--node-name: expected 1-{MaxNodeNameLength} of [a-zA-Z0-9.-], not '{NodeName}'";
         }
 
         if (Pools.Count == 0)
         {
-            yield return "--pool NAME=DIR: at least one";
+            yield return "--pool NAME=DIR: at least one pool is required";
         }
 
         foreach (string pool in Pools.Keys.Where(p => !IsName(p, MaxPoolNameLength)))
@@ -44,12 +44,13 @@ public sealed partial class AgentOptions
         ];
         foreach ((string option, string path) in paths.Where(p => !Path.IsPathFullyQualified(p.Path)))
         {
-            yield return $"{option}: an absolute path, not '{path}'";
+            yield return $"{option}: expected an absolute path, not '{path}'";
         }
 
         if (SocketDirectory.Length > MaxSocketDirectoryLength)
         {
-            yield return $"--socket-directory: at most {MaxSocketDirectoryLength} characters (a unix socket's path is limited to 107), not {SocketDirectory.Length}";
+            yield return $"--socket-directory: at most {MaxSocketDirectoryLength} characters "
+                + $"(a unix socket's path is limited to 107), not {SocketDirectory.Length}";
         }
 
         if (Kubeconfig.Length > 0 && !File.Exists(Kubeconfig))
@@ -70,28 +71,30 @@ public sealed partial class AgentOptions
         ];
         if (grpc.Length == 0)
         {
-            yield return "--grpc-listen: at least one IP:port or unix:/path";
+            yield return "--grpc-listen: at least one IP:port or unix:/path is required";
         }
 
         foreach ((string option, string text, bool allowsUnix) in listeners)
         {
             if (!ListenAddress.TryParse(text, out ListenAddress? address) || (address.UnixPath is not null && !allowsUnix))
             {
-                yield return $"{option}: {(allowsUnix ? "IP:port or unix:/path" : "IP:port")} with a port of 0-65535, not '{text}'";
+                yield return $"{option}: expected {(allowsUnix ? "IP:port or unix:/path" : "IP:port")} "
+                    + $"with a port of 0-65535, not '{text}'";
             }
         }
 
-        foreach ((string option, string address) in new[] { ("--replication-advertise", ReplicationAdvertise), ("--grpc-advertise", GrpcAdvertise) })
+        foreach ((string option, string address)
+            in new[] { ("--replication-advertise", ReplicationAdvertise), ("--grpc-advertise", GrpcAdvertise) })
         {
             if (address.Length > 0 && !address.Contains(':', StringComparison.Ordinal))
             {
-                yield return $"{option}: host:port, not '{address}'";
+                yield return $"{option}: expected host:port, not '{address}'";
             }
         }
 
         if (AdvertiseIp.Length > 0 && !IPAddress.TryParse(AdvertiseIp, out _))
         {
-            yield return $"--advertise-ip (or POD_IP): an IP address, not '{AdvertiseIp}'";
+            yield return $"--advertise-ip (or POD_IP): expected an IP address, not '{AdvertiseIp}'";
         }
     }
 
@@ -104,12 +107,12 @@ public sealed partial class AgentOptions
 
         if (GuestSocketGroup.Length > 0 && GuestSockets.ParseGroup(GuestSocketGroup) is null)
         {
-            yield return $"--guest-socket-group: the number of a group, not '{GuestSocketGroup}'";
+            yield return $"--guest-socket-group: expected a numeric group ID, not '{GuestSocketGroup}'";
         }
 
         if (GuestSockets.ParseMode(GuestSocketMode) is null)
         {
-            yield return $"--guest-socket-mode: octal, 0600 to 0666, not '{GuestSocketMode}'";
+            yield return $"--guest-socket-mode: expected an octal mode from 0600 to 0666, not '{GuestSocketMode}'";
         }
     }
 

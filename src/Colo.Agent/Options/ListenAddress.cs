@@ -20,7 +20,7 @@ public sealed record ListenAddress(IPEndPoint? Tcp, string? UnixPath)
         {
             string host = text.StartsWith("localhost:", StringComparison.Ordinal) ? "127.0.0.1" + text["localhost".Length..] : text;
 
-            // IPEndPoint takes "127.0.0.1" without a port too; an address without one is a mistake here.
+            // IPEndPoint accepts an address without a port. Here the port is required.
             bool hasPort = host.LastIndexOf(':') > host.LastIndexOf(']') && host.Contains(':', StringComparison.Ordinal);
             address = hasPort && IPEndPoint.TryParse(host, out IPEndPoint? tcp) ? new(tcp, null) : null;
         }

@@ -8,13 +8,12 @@ using Colo.Linux;
 
 namespace Colo.Agent.Pools;
 
-/// <summary>What the last probe of a pool found.</summary>
-public sealed record PoolHealth(string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes);
+public sealed record PoolHealth(
+    string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes);
 
 /// <summary>
-/// Writes a few bytes into each pool now and then and has them on disk (fsync) within a time: a storage that hangs must not look
-/// healthy. A probe that hangs keeps its thread; the next one of that pool starts only when it came back, so that a dead disk costs
-/// one thread and not one each interval.
+/// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
+/// one running probe, so a dead disk blocks only one thread.
 /// </summary>
 public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : BackgroundService
 {
@@ -70,8 +69,10 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
         }
     }
 
-    /// <summary>A few bytes, durable when it returns. Blocks for as long as the disk does. They overwrite those of the last time: a full pool is healthy,
-    /// because disks that have their blocks can be written.</summary>
+    /// <summary>
+    /// Writes a few bytes durably. Blocks while the disk hangs. It overwrites in place, so a full pool counts as healthy: allocated blocks
+    /// can still be written.
+    /// </summary>
     internal static void Write(string directory)
     {
         string path = Path.Combine(directory, FileName);
@@ -81,17 +82,20 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
         FileSync.Flush(file.SafeFileHandle, path);
     }
 
-    /// <summary>When a pool was last probed before this boot, by the clock of that time. It may have been ahead of today's. Null: not known.</summary>
+    /// <summary>The time of the last probe before this boot, by that boot's clock. Null if unknown.</summary>
     internal static DateTimeOffset? LastOfFormerBoot(string directory)
     {
         string path = Path.Combine(directory, FileName);
-        if (!File.Exists(path) || File.ReadAllText(path).Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) is not [var boot, .. var rest])
+        if (!File.Exists(path)
+            || File.ReadAllText(path).Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+                is not [var boot, .. var rest])
         {
             return null;
         }
 
         return boot != BootId.Current ? new(File.GetLastWriteTimeUtc(path))
-            : rest is [var former, _] && long.TryParse(former, NumberStyles.None, CultureInfo.InvariantCulture, out long time) ? DateTimeOffset.FromUnixTimeMilliseconds(time)
+            : rest is [var former, _] && long.TryParse(former, NumberStyles.None, CultureInfo.InvariantCulture, out long time)
+                ? DateTimeOffset.FromUnixTimeMilliseconds(time)
             : null;
     }
 

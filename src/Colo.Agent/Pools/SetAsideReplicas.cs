@@ -5,26 +5,26 @@ using Colo.Linux;
 namespace Colo.Agent.Pools;
 
 /// <summary>
-/// Replicas whose files were refused and that were replaced by a new copy. They are kept in a folder of their pool, in case a person wants
-/// to look at them, until <see cref="Retention"/> is over or the pool needs the room.
+/// Keeps damaged or replaced replicas in a folder of their pool, so that a user can recover data from them. Deletes them after
+/// <see cref="Retention"/>, or earlier if the pool runs out of space.
 /// </summary>
 public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, ILogger<SetAsideReplicas> log) : BackgroundService
 {
     /// <summary>Long enough to be noticed after a holiday.</summary>
     public static readonly TimeSpan Retention = TimeSpan.FromDays(7);
 
-    /// <summary>If one seems to be older, the clock was wrong when it was set aside. Its time begins anew.</summary>
+    /// <summary>A greater age means that the clock was wrong when the replica was set aside. Its retention then restarts.</summary>
     private static readonly TimeSpan Implausible = 10 * Retention;
 
-    /// <summary>If less of a pool is free, the oldest replica goes.</summary>
-    public const double RoomWanted = 0.1;
+    /// <summary>The oldest replica is deleted if less than this share of the pool is free.</summary>
+    public const double MinFreeRatio = 0.1;
 
     /// <summary>Not a valid UID, so it is never mistaken for a replica.</summary>
     private const string Folder = ".set-aside";
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff";
     private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
-    /// <returns>Where it is now.</returns>
+    /// <returns>The new directory.</returns>
     public static string Keep(string directory, string uid, DateTimeOffset now)
     {
         string folder = Path.Combine(Path.GetDirectoryName(directory)!, Folder);
@@ -34,10 +34,7 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         return kept;
     }
 
-    /// <summary>Deletes what is due in one pool.</summary>
-    /// <param name="pool">Its directory.</param>
-    /// <param name="now">By the node's clock.</param>
-    /// <param name="freeRatio">Asked again after each deletion.</param>
+    /// <summary>Deletes the replicas that are due, and returns their directories. Measures the free space after each.</summary>
     public static IEnumerable<string> Clean(string pool, DateTimeOffset now, Func<double> freeRatio)
     {
         string folder = Path.Combine(pool, Folder);
@@ -45,13 +42,14 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         foreach (string kept in all.Order(StringComparer.Ordinal))
         {
             string[] name = Path.GetFileName(kept).Split('-', 2);
-            if (!DateTime.TryParseExact(name[0], TimeFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal, out DateTime at))
+            const DateTimeStyles utc = DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal;
+            if (!DateTime.TryParseExact(name[0], TimeFormat, CultureInfo.InvariantCulture, utc, out DateTime at))
             {
                 continue;
             }
 
             TimeSpan age = now.UtcDateTime - at;
-            if (freeRatio() < RoomWanted || (age >= Retention && age < Implausible))
+            if (freeRatio() < MinFreeRatio || (age >= Retention && age < Implausible))
             {
                 Directories.Delete(kept);
                 yield return kept;
@@ -63,7 +61,8 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         }
     }
 
-    private static string NameOf(string uid, DateTimeOffset at) => $"{at.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{uid}";
+    private static string NameOf(string uid, DateTimeOffset at) =>
+        $"{at.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{uid}";
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {

@@ -6,53 +6,54 @@ using Grpc.Core;
 
 namespace Colo.Agent.Service;
 
-/// <summary>The gRPC face of the agent: parses, calls, translates refusals. Decides nothing.</summary>
+/// <summary>The agent's gRPC service. Validates each request, passes it to the registry and maps faults to status codes.</summary>
 public sealed class AgentService(
-    IVolumes volumes,
+    IReplicaRegistry replicas,
     PrepareParser parser,
-    StatusBroadcaster board,
+    StatusBroadcaster broadcaster,
     NodeReport node,
     IHostApplicationLifetime lifetime,
     AgentOptions options,
     TimeProvider time,
     ILogger<AgentService> log) : Colo.Contracts.Agent.AgentBase
 {
-    /// <summary>Of a Watch: well below the time after which a control plane takes silence for death.</summary>
+    /// <summary>Well below the time after which the control plane considers a silent agent dead.</summary>
     private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(1);
 
-    public override Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) => Guard(context, async () =>
+    public override Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) => HandleAsync(context, async () =>
     {
-        (VolumeStatus status, bool created) = await volumes.PrepareAsync(
+        (VolumeStatus status, bool created) = await replicas.PrepareAsync(
             parser.Parse(request),
             PrepareParser.Or(request.Create, CreatePolicy.Unspecified, "create"),
             context.CancellationToken);
         return new PrepareReply { Status = status, Created = created };
     });
 
-    public override Task<VolumeStatus> Start(StartRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.StartAsync(
+    public override Task<VolumeStatus> Start(StartRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.StartAsync(
             PrepareParser.ParseRef(request.Volume),
             PrepareParser.ParsePeer(request.Peer),
             PrepareParser.Or(request.Resync, ResyncMode.Unspecified, "resync"),
             context.CancellationToken));
 
-    public override Task<CheckpointReply> Checkpoint(CheckpointRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.CheckpointAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
+    public override Task<CheckpointReply> Checkpoint(CheckpointRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.CheckpointAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
 
-    public override Task<GetErrorReply> GetError(GetErrorRequest request, ServerCallContext context) => Guard(context, () =>
-        Task.FromResult(new GetErrorReply { Error = volumes.GetError(PrepareParser.ParseRef(request.Volume)) }));
+    public override Task<GetErrorReply> GetError(GetErrorRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        Task.FromResult(new GetErrorReply { Error = replicas.GetError(PrepareParser.ParseRef(request.Volume)) }));
 
-    public override Task<VolumeStatus> Stop(StopRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.StopAsync(
+    public override Task<VolumeStatus> Stop(StopRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.StopAsync(
             PrepareParser.ParseRef(request.Volume),
             request.Failover,
             PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.Unspecified, "recovery_point"),
             request.WaitForSecondary,
             context.CancellationToken));
 
-    public override Task<CheckPromotionReply> CheckPromotion(CheckPromotionRequest request, ServerCallContext context) => Guard(context, async () =>
+    public override Task<CheckPromotionReply> CheckPromotion(
+        CheckPromotionRequest request, ServerCallContext context) => HandleAsync(context, async () =>
     {
-        await volumes.CheckPromotionAsync(
+        await replicas.CheckPromotionAsync(
             PrepareParser.ParseRef(request.Volume),
             PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"),
             request.AcceptDataLoss,
@@ -60,44 +61,46 @@ public sealed class AgentService(
         return new CheckPromotionReply();
     });
 
-    public override Task<VolumeStatus> AttachSecondary(AttachSecondaryRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.AttachSecondaryAsync(
+    public override Task<VolumeStatus> AttachSecondary(
+        AttachSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.AttachSecondaryAsync(
             PrepareParser.ParseRef(request.Volume),
             PrepareParser.ParsePeer(request.Peer),
             PrepareParser.Or(request.Resync, ResyncMode.Unspecified, "resync"),
             request.Wait,
             context.CancellationToken));
 
-    public override Task<VolumeStatus> DetachSecondary(DetachSecondaryRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.DetachSecondaryAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
+    public override Task<VolumeStatus> DetachSecondary(
+        DetachSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.DetachSecondaryAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
 
-    public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => Guard(context, () =>
-        volumes.StartVerifyAsync(PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond));
+    public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.StartVerifyAsync(PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond));
 
-    public override Task<ReleaseReply> Release(ReleaseRequest request, ServerCallContext context) => Guard(context, async () =>
+    public override Task<ReleaseReply> Release(ReleaseRequest request, ServerCallContext context) => HandleAsync(context, async () =>
     {
-        await volumes.ReleaseAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken);
+        await replicas.ReleaseAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken);
         return new ReleaseReply();
     });
 
-    public override Task<DeleteReply> Delete(DeleteRequest request, ServerCallContext context) => Guard(context, async () =>
+    public override Task<DeleteReply> Delete(DeleteRequest request, ServerCallContext context) => HandleAsync(context, async () =>
     {
         request.Volume = PrepareParser.ParseRef(request.Volume);
-        await volumes.DeleteAsync(request, context.CancellationToken);
+        await replicas.DeleteAsync(request, context.CancellationToken);
         return new DeleteReply();
     });
 
-    public override Task<StatusReply> Status(StatusRequest request, ServerCallContext context) => Guard(context, () =>
+    public override Task<StatusReply> Status(StatusRequest request, ServerCallContext context) => HandleAsync(context, () =>
     {
         string uid = request.Uid.Length == 0 ? "" : PrepareParser.ParseUid(request.Uid);
-        return Task.FromResult(new StatusReply { Volumes = { volumes.Status(uid) }, Node = node.Now() });
+        return Task.FromResult(new StatusReply { Volumes = { replicas.Status(uid) }, Node = node.Now() });
     });
 
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
-        Guard(context, async () =>
+        HandleAsync(context, async () =>
         {
             string uid = request.Uid.Length == 0 ? "" : PrepareParser.ParseUid(request.Uid);
-            using StatusBroadcaster.Watcher watcher = board.TryWatch(uid, options.Limits.MaxWatchers)
+            using StatusBroadcaster.Watcher watcher = broadcaster.TryWatch(uid, options.Limits.MaxWatchers)
                 ?? throw new VolumeFaultException(
                     VolumeFaultKind.Exhausted, $"{options.Limits.MaxWatchers} streams of Watch are open (--max-watchers)");
             using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken);
@@ -108,7 +111,7 @@ public sealed class AgentService(
             Task<bool> beat = heartbeat.WaitForNextTickAsync(end.Token).AsTask();
             while (!stopping.IsCompleted)
             {
-                // A stream of changes holds no heartbeat back, because what is due is looked at in turn.
+                // Both are checked in each round, so that a flood of changes cannot delay the heartbeat.
                 await Task.WhenAny(changes, beat, stopping);
                 if (beat.IsCompleted)
                 {
@@ -128,13 +131,13 @@ public sealed class AgentService(
                 }
             }
 
-            // A stream that stayed open would keep the process for as long as it may take to end, and its guests without their disks.
+            // End the stream. It would otherwise delay the shutdown until its timeout, and the guests would wait for the restart.
             await responseStream.WriteAsync(new WatchEvent { Node = node.Now() }, end.Token);
             await end.CancelAsync();
             return true;
         });
 
-    private async Task<T> Guard<T>(ServerCallContext context, Func<Task<T>> call)
+    private async Task<T> HandleAsync<T>(ServerCallContext context, Func<Task<T>> call)
     {
         try
         {
@@ -148,7 +151,7 @@ public sealed class AgentService(
         }
         catch (OperationCanceledException) when (context.CancellationToken.IsCancellationRequested)
         {
-            throw new RpcException(new Status(StatusCode.Cancelled, "the caller went away"));
+            throw new RpcException(new Status(StatusCode.Cancelled, "the caller cancelled the call"));
         }
         catch (Exception e) when (e is not RpcException)
         {

@@ -7,13 +7,13 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Agent.Service;
 
-/// <summary>What this agent says of its node: in Status, and as the heartbeat of each Watch.</summary>
+/// <summary>The status of the node, for Status and for the heartbeat of Watch.</summary>
 public sealed class NodeReport(
     AgentOptions options,
     AgentIdentity identity,
     BoundAddresses addresses,
     PoolProbe pools,
-    IVolumes volumes,
+    IReplicaRegistry volumes,
     BufferMemory memory,
     IHostApplicationLifetime lifetime)
 {

@@ -5,8 +5,8 @@ using Colo.Contracts;
 namespace Colo.Agent.Service;
 
 /// <summary>
-/// Carries status changes to the streams of Watch. A watcher's memory is bounded by the number of volumes, whatever it reads: each holds
-/// the UIDs that changed since it last looked, and takes the state of that moment, so that a slow one misses steps but never the latest.
+/// Sends status changes to the Watch streams. A watcher stores only the UIDs that changed, so its memory is bounded by the number of
+/// volumes. A slow watcher skips intermediate states, but always gets the latest.
 /// </summary>
 public sealed class StatusBroadcaster
 {
@@ -25,10 +25,9 @@ public sealed class StatusBroadcaster
         }
     }
 
-    /// <summary>What watchers know, or are about to; null: nothing.</summary>
     public VolumeStatus? Latest(string uid) => latest.GetValueOrDefault(uid);
 
-    /// <summary>Posts a status that nobody changes afterwards.</summary>
+    /// <summary>The caller must not modify the status afterwards.</summary>
     public void Post(VolumeStatus status)
     {
         latest[status.Uid] = status;
@@ -43,7 +42,7 @@ public sealed class StatusBroadcaster
         }
     }
 
-    /// <returns>null where <paramref name="maxWatchers"/> watch already.</returns>
+    /// <returns>Null if the limit is reached.</returns>
     public Watcher? TryWatch(string uid, int maxWatchers)
     {
         lock (guard)
@@ -76,10 +75,11 @@ public sealed class StatusBroadcaster
     }
 
     /// <summary>One stream; dispose it when the stream ends.</summary>
-    public sealed class Watcher(StatusBroadcaster board, string uid) : IDisposable
+    public sealed class Watcher(StatusBroadcaster broadcaster, string uid) : IDisposable
     {
         private readonly HashSet<string> changed = new(StringComparer.Ordinal);
-        private readonly Channel<bool> wake = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+        private readonly Channel<bool> wake =
+            Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
         /// <summary>The events since the last call; waits for the first.</summary>
         public async ValueTask<IReadOnlyList<WatchEvent>> NextAsync(CancellationToken token)
@@ -88,7 +88,7 @@ public sealed class StatusBroadcaster
             {
                 await wake.Reader.ReadAsync(token);
                 string[] uids;
-                lock (board.guard)
+                lock (broadcaster.guard)
                 {
                     uids = [.. changed];
                     changed.Clear();
@@ -96,7 +96,7 @@ public sealed class StatusBroadcaster
 
                 if (uids.Length > 0)
                 {
-                    return [.. uids.Select(u => board.latest.TryGetValue(u, out VolumeStatus? status)
+                    return [.. uids.Select(u => broadcaster.latest.TryGetValue(u, out VolumeStatus? status)
                         ? new WatchEvent { Status = status }
                         : new WatchEvent { RemovedUid = u })];
                 }
@@ -105,13 +105,13 @@ public sealed class StatusBroadcaster
 
         public void Dispose()
         {
-            lock (board.guard)
+            lock (broadcaster.guard)
             {
-                board.watchers.Remove(this);
+                broadcaster.watchers.Remove(this);
             }
         }
 
-        /// <summary>Under the board's lock.</summary>
+        /// <summary>The caller holds the broadcaster's lock.</summary>
         internal void Mark(string changedUid)
         {
             if ((uid.Length == 0 || uid == changedUid) && changed.Add(changedUid))

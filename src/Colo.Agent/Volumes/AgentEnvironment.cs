@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>The node as it is: files in its pools, sockets, and connections to other agents.</summary>
+/// <summary>Gives replicas the real files, sockets and connections of this node.</summary>
 public sealed class AgentEnvironment(
     AgentOptions options,
     NbdListeners listeners,
@@ -25,7 +25,7 @@ public sealed class AgentEnvironment(
     ILoggerFactory logs,
     TimeProvider time) : IReplicaEnvironment
 {
-    /// <summary>On the wire at a time: what QEMU's 16 connections of a guest can have in flight together, and a resync beside it.</summary>
+    /// <summary>The limit for requests to a secondary: enough for a guest with 16 QEMU connections, plus a resync.</summary>
     private const int MaxInFlight = 320;
 
     public string NodeName => options.NodeName;
@@ -67,7 +67,8 @@ public sealed class AgentEnvironment(
     {
         bool isPrimary = spec.Role == Role.Primary;
         NbdExport export = new(spec.Uid, disk) { Description = isPrimary ? $"{spec.Namespace}/{spec.Name}" : "the secondary VM's view" };
-        NbdServer server = await listeners.ServeUnixAsync(ReplicaFiles.SocketOf(options, spec.Uid, spec.Role), export, CancellationToken.None);
+        NbdServer server =
+            await listeners.ServeUnixAsync(ReplicaFiles.SocketOf(options, spec.Uid, spec.Role), export, CancellationToken.None);
         if (!isPrimary || !spec.GuestTcp)
         {
             return new GuestExport(export, server, time);

@@ -9,8 +9,8 @@ using Colo.Nbd.Server;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// The node's NBD listeners: one for replication, one (where configured) for guests over TCP, and one unix socket for each disk that is
-/// served. Owns the servers, not the exports: whoever gave an export closes it.
+/// The node's NBD listeners: one for replication, an optional one for guests over TCP, and a unix socket for each disk. Callers close their
+/// own exports.
 /// </summary>
 public sealed class NbdListeners(
     AgentOptions options,
@@ -20,28 +20,29 @@ public sealed class NbdListeners(
     BoundAddresses bound,
     ILogger<NbdServer> log) : IAsyncDisposable
 {
-    /// <summary>What the kernel can tell in whole seconds.</summary>
+    /// <summary>TCP keepalive works in whole seconds.</summary>
     private static readonly TimeSpan ShortestSilence = TimeSpan.FromSeconds(2);
 
-    /// <summary>QEMU opens up to 16 connections a disk. Twice as many: a guest that reconnects after a cut of the network is not kept out by its own former
-    /// connections.</summary>
+    /// <summary>QEMU opens up to 16 connections per disk. Twice that lets a guest reconnect while its old ones still count.</summary>
     private const int ConnectionsPerGuest = 32;
 
     /// <summary>
-    /// A guest's network may fail for that long without an I/O error in the guest. A guest whose machine is gone then gives up its connections.
-    /// Its successor does not wait for that.
+    /// A guest's network may be down this long without an I/O error. After that its connections are closed. A new guest does not have to
+    /// wait for this.
     /// </summary>
     private static readonly TimeSpan GuestSilence = TimeSpan.FromMinutes(2);
 
-    /// <summary>A primary has one; those that it lost, and nobody has seen dead yet, count too.</summary>
+    /// <summary>A primary uses one. Lost connections count until they time out.</summary>
     private const int ConnectionsPerTarget = 16;
 
-    /// <summary>After this time without a sign of life of the other machine, a replication connection is lost. Both sides have the same limit.</summary>
+    /// <summary>Both sides close a replication connection if the other machine is silent for this long.</summary>
     internal static TimeSpan PeerSilence(AgentOptions options) =>
         options.Limits.PeerTimeout > ShortestSilence ? options.Limits.PeerTimeout : ShortestSilence;
 
-    /// <summary>Each takes one thread, and a second one while its client reads slowly. Some platforms give a pod 4,096 threads, and a process that needs one more
-    /// ends. It cannot see that limit, because it is the pod's and not its container's.</summary>
+    /// <summary>
+    /// A connection takes one thread, or two while its client reads slowly. Some platforms limit a pod to 4,096 threads, and a process that
+    /// exceeds that dies. The agent cannot read the limit, because it belongs to the pod and not to the container.
+    /// </summary>
     private const int MostConnections = 1000;
 
     private readonly ConnectionLimit connections = new(MostConnections);
@@ -52,10 +53,8 @@ public sealed class NbdListeners(
     private NbdServer? replicationServer;
     private NbdServer? guestServer;
 
-    /// <summary>What is served to guests over TCP, and to whom.</summary>
     public GuestExports Guests { get; } = new(peers);
 
-    /// <summary>Of a guest's URI over TCP.</summary>
     public string GuestScheme => options.GuestTlsRequired ? "nbds" : "nbd";
 
     public async Task StartAsync(CancellationToken token)
@@ -68,7 +67,7 @@ public sealed class NbdListeners(
                 Tls = certificates.IsEnabled ? Mutual(PeerNames.Replication) : null,
                 MaxConnectionsPerExport = ConnectionsPerTarget,
 
-                // What tells a dead primary from a slow control path: a secondary that has lost its connection says so.
+                // The secondary reports the lost connection. So the control plane can distinguish a dead primary from a slow one.
                 PeerSilence = PeerSilence(options),
                 Handshakes = handshakes,
                 Connections = connections,
@@ -98,7 +97,7 @@ public sealed class NbdListeners(
         }
     }
 
-    /// <summary>Serves one disk on a unix socket of its own; the socket's path is what a guest keeps over restarts.</summary>
+    /// <summary>Serves one disk on its own unix socket. The caller owns the server.</summary>
     public async Task<NbdServer> ServeUnixAsync(string socketPath, NbdExport export, CancellationToken token)
     {
         NbdServer server = new(
@@ -123,7 +122,7 @@ public sealed class NbdListeners(
         }
     }
 
-    /// <summary>Takes no new primaries and guests over TCP; those connected are drained.</summary>
+    /// <summary>Stops accepting primaries and TCP guests, and drains their connections.</summary>
     public async Task StopAsync(TimeSpan drain)
     {
         foreach (NbdServer? server in new[] { guestServer, replicationServer })

@@ -3,8 +3,8 @@ using Colo.Linux;
 namespace Colo.Replication;
 
 /// <summary>
-/// What a failure of files, images or replication is called towards a caller. Damaged is only what was read and cannot be believed; a disk or
-/// a file system that fails says nothing of what it holds, and the same call may be made again.
+/// Maps exceptions to the faults that callers see. Damaged means that invalid content was read. An I/O error says nothing about the
+/// content, so the caller may retry.
 /// </summary>
 public static class FaultMapping
 {
@@ -18,7 +18,7 @@ public static class FaultMapping
         FileOpenException { Error: FileOpenError.NoSpace } => new(VolumeFaultKind.Exhausted, e.Message, e),
         FileOpenException { Error: FileOpenError.Locked } => new(VolumeFaultKind.Precondition, e.Message, e),
         StateFileException { Error: StateFileError.Io } =>
-            new(VolumeFaultKind.Failed, $"{e.Message}; nothing is known to be lost, the same call may be made again", e),
+            new(VolumeFaultKind.Failed, $"{e.Message}. No data is known to be lost, and the call can be retried", e),
         InvalidDataException or StateFileException => new(VolumeFaultKind.Damaged, e.Message, e),
         _ => new(VolumeFaultKind.Failed, e.Message, e),
     };

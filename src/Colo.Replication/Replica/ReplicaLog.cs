@@ -3,13 +3,13 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Replication;
 
-/// <summary>Log messages of a replica. Event IDs: 1300 opened, promoted, closed; 1400 replication. AgentLog of Colo.Agent has the other IDs.</summary>
+/// <summary>Log messages of a replica. Event IDs 13xx are about its life, 14xx about replication. AgentLog has the others.</summary>
 internal static partial class ReplicaLog
 {
     [LoggerMessage(1301, LogLevel.Information, "volume {Volume} term {Term}: opened as {Role}, {How}")]
     public static partial void Opened(this ILogger log, string volume, long term, Contracts.Role role, string how);
 
-    [LoggerMessage(1302, LogLevel.Error, "volume {Volume}: faulted, other volumes go on: {Reason}")]
+    [LoggerMessage(1302, LogLevel.Error, "volume {Volume}: the replica is faulted: {Reason}")]
     public static partial void Faulted(this ILogger log, string volume, string reason);
 
     [LoggerMessage(1303, LogLevel.Information, "volume {Volume} term {Term}: closed ({Why})")]
@@ -21,25 +21,32 @@ internal static partial class ReplicaLog
     [LoggerMessage(
         1305,
         LogLevel.Warning,
-        "volume {Volume} term {Term}: its machine went down, or its pool was unmounted, while it was open: what was not flushed is lost, and so is the last checkpoint")]
+        "volume {Volume} term {Term}: the node went down or the pool was unmounted while the replica was open. "
+            + "Unflushed writes and the last checkpoint are lost")]
     public static partial void LostCache(this ILogger log, string volume, long term);
 
-    [LoggerMessage(1307, LogLevel.Information, "volume {Volume} term {Term}: promoted, recovery point {RecoveryPoint}, serving after {Milliseconds} ms")]
-    public static partial void Promoted(this ILogger log, string volume, long term, Contracts.RecoveryPoint recoveryPoint, double milliseconds);
+    [LoggerMessage(
+        1307,
+        LogLevel.Information,
+        "volume {Volume} term {Term}: promoted, recovery point {RecoveryPoint}, serving after {Milliseconds} ms")]
+    public static partial void Promoted(this ILogger log, string volume, long term, RecoveryPoint recoveryPoint, double milliseconds);
 
-    [LoggerMessage(1308, LogLevel.Warning, "volume {Volume}: {Sectors} sectors of lineage.map are damaged; what they describe counts as different and is copied again")]
+    [LoggerMessage(
+        1308,
+        LogLevel.Warning,
+        "volume {Volume}: {Sectors} sectors of lineage.map are damaged. The blocks that they cover will be copied again")]
     public static partial void MapDamaged(this ILogger log, string volume, int sectors);
 
-    [LoggerMessage(1309, LogLevel.Warning, "volume {Volume}: closed, which cannot be noted: {Reason}")]
-    public static partial void CloseNotNoted(this ILogger log, string volume, string reason);
+    [LoggerMessage(1309, LogLevel.Warning, "volume {Volume}: closed, but the state file could not be written: {Reason}")]
+    public static partial void CloseNotStored(this ILogger log, string volume, string reason);
 
     [LoggerMessage(1400, LogLevel.Information, "volume {Volume} term {Term}: {From} -> {To} {Reason}")]
     public static partial void StateChanged(this ILogger log, string volume, long term, string from, string to, string reason);
 
-    [LoggerMessage(1401, LogLevel.Warning, "volume {Volume} term {Term}: secondary at {Peer} not attached, will try again: {Reason}")]
+    [LoggerMessage(1401, LogLevel.Warning, "volume {Volume} term {Term}: cannot attach the secondary at {Peer}, will retry: {Reason}")]
     public static partial void AttachFailed(this ILogger log, string volume, long term, string peer, string reason);
 
-    [LoggerMessage(1403, LogLevel.Warning, "volume {Volume} term {Term}: the buffer asks for a checkpoint ({Reason})")]
+    [LoggerMessage(1403, LogLevel.Warning, "volume {Volume} term {Term}: the buffer needs a checkpoint ({Reason})")]
     public static partial void BufferPressure(this ILogger log, string volume, long term, CheckpointReason reason);
 
     [LoggerMessage(1404, LogLevel.Error, "volume {Volume} term {Term}: error {Number} {Name}: {Message}")]
@@ -55,32 +62,44 @@ internal static partial class ReplicaLog
     [LoggerMessage(1407, LogLevel.Warning, "volume {Volume} term {Term}: checkpoint failed: {Reason}")]
     public static partial void CheckpointFailed(this ILogger log, string volume, long term, string reason);
 
-    [LoggerMessage(1408, LogLevel.Error, "volume {Volume} term {Term}: the buffer of the failover is not committed yet, it will try again: {Reason}")]
+    [LoggerMessage(
+        1408,
+        LogLevel.Error,
+        "volume {Volume} term {Term}: committing the buffer after the failover failed, will retry: {Reason}")]
     public static partial void CommitFailed(this ILogger log, string volume, long term, string reason);
 
-    [LoggerMessage(1409, LogLevel.Warning, "volume {Volume}: the arbiter does not answer: {Reason}")]
-    public static partial void ArbiterSilent(this ILogger log, string volume, string reason);
+    [LoggerMessage(1409, LogLevel.Warning, "volume {Volume}: the record is unavailable: {Reason}")]
+    public static partial void RecordUnavailable(this ILogger log, string volume, string reason);
 
-    [LoggerMessage(1410, LogLevel.Information, "volume {Volume}: the arbiter answers again")]
-    public static partial void ArbiterAnswers(this ILogger log, string volume);
+    [LoggerMessage(1410, LogLevel.Information, "volume {Volume}: the record is available again")]
+    public static partial void RecordAvailable(this ILogger log, string volume);
 
-    [LoggerMessage(1411, LogLevel.Warning, "volume {Volume} term {Term}: what its primary announced was refused: {Reason}")]
+    [LoggerMessage(1411, LogLevel.Warning, "volume {Volume} term {Term}: rejected the lineage that the primary announced: {Reason}")]
     public static partial void AnnouncementRefused(this ILogger log, string volume, long term, string reason);
 
     [LoggerMessage(1412, LogLevel.Information, "volume {Volume} term {Term}: resync {Mode} of {Bytes} bytes ended: {State} {Failure}")]
     public static partial void ResyncEnded(
         this ILogger log, string volume, long term, AttachMode mode, long bytes, ResyncState state, string failure);
 
-    [LoggerMessage(1413, LogLevel.Warning, "volume {Volume}: the files of this copy were refused ({Reason}). They are kept in {Directory}")]
+    [LoggerMessage(1413, LogLevel.Warning, "volume {Volume}: the replica was set aside ({Reason}). Its files are kept in {Directory}")]
     public static partial void SetAside(this ILogger log, string volume, string reason, string directory);
 
-    [LoggerMessage(1415, LogLevel.Information, "volume {Volume} term {Term}: verify {State}: {Checked} of {Total} bytes compared {Failure}")]
+    [LoggerMessage(
+        1415,
+        LogLevel.Information,
+        "volume {Volume} term {Term}: verify {State}: {Checked} of {Total} bytes compared {Failure}")]
     public static partial void VerifyEnded(
         this ILogger log, string volume, long term, VerifyState state, long @checked, long total, string failure);
 
-    [LoggerMessage(1416, LogLevel.Error, "volume {Volume} term {Term}: the secondary's disk differed from the primary's in blocks with {Bytes} bytes, the first at {Offset}")]
+    [LoggerMessage(
+        1416,
+        LogLevel.Error,
+        "volume {Volume} term {Term}: verify: the disks differed in blocks of {Bytes} bytes in total, the first at offset {Offset}")]
     public static partial void DisksDiffered(this ILogger log, string volume, long term, long bytes, long? offset);
 
-    [LoggerMessage(1417, LogLevel.Warning, "volume {Volume} term {Term}: verify: {Bytes} bytes could be read from one disk only, and are copied to the other")]
+    [LoggerMessage(
+        1417,
+        LogLevel.Warning,
+        "volume {Volume} term {Term}: verify: {Bytes} bytes could be read from one disk only, and are copied to the other")]
     public static partial void SectorsRepaired(this ILogger log, string volume, long term, long bytes);
 }

@@ -1,27 +1,26 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// The state of one replica, in memory and on disk. A change is durable when <see cref="UpdateAsync"/> has ended. This is also the node's term store for the
-/// volume.
+/// The state of one replica, in memory and on disk. A change is durable when <see cref="UpdateAsync"/> returns. This is also the node's
+/// term store for the volume.
 /// </summary>
 public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore
 {
-    /// <summary>For a change without which its caller can go on. A healthy disk takes milliseconds.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
+    private static readonly TimeSpan UpdateTimeout = TimeSpan.FromSeconds(1);
 
     private readonly SemaphoreSlim gate = new(1, 1);
     private volatile StoredReplica? current;
-    private volatile Task trying = Task.CompletedTask;
+    private volatile Task pendingUpdate = Task.CompletedTask;
 
-    /// <summary>null where nothing is remembered.</summary>
+    /// <summary>Null until the state has been read or created.</summary>
     public StoredReplica? Known => current;
 
     public StoredReplica Current => current ?? throw new InvalidOperationException("the state of this replica was not read yet");
 
-    /// <summary>The known state. If it was not read yet, reads the file of a former process.</summary>
-    public async Task<StoredReplica?> KnownOrStoredAsync() => current ?? await LoadAsync();
+    /// <summary>Returns the state. Reads the file if it has not been read yet.</summary>
+    public async Task<StoredReplica?> GetOrLoadAsync() => current ?? await LoadAsync();
 
-    /// <summary>Reads what a former process left.</summary>
     public Task<StoredReplica?> LoadAsync() => SerialAsync(async () => current = await file.ReadAsync());
 
     public Task BeginAsync(StoredReplica first) => SerialAsync(async () =>
@@ -30,8 +29,8 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
         return current = first;
     });
 
-    /// <param name="change">What is to be stored.</param>
-    /// <param name="always">Writes the file also if nothing changes, which shows that it can be written.</param>
+    /// <param name="change">Computes the new state.</param>
+    /// <param name="always">Writes the file even if nothing changes, to prove that it is writable.</param>
     public Task UpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false) => SerialAsync(async () =>
     {
         StoredReplica next = change(Current);
@@ -44,21 +43,21 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
         return next;
     });
 
-    /// <summary>As <see cref="UpdateAsync"/>, for a caller that must not wait for a disk that hangs.</summary>
-    /// <returns>False: it is not stored, or not yet.</returns>
+    /// <summary>Like <see cref="UpdateAsync"/>, for a caller that must not wait for a hung disk.</summary>
+    /// <returns>False if the change is not stored, or not yet.</returns>
     public async Task<bool> TryUpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false)
     {
         try
         {
-            // An earlier change may still wait for a disk that hangs. No more changes wait behind it.
-            await trying.WaitAsync(Patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!trying.IsCompleted)
+            // Do not queue up behind an earlier change that still waits for the disk.
+            await pendingUpdate.WaitAsync(UpdateTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!pendingUpdate.IsCompleted)
             {
                 return false;
             }
 
-            trying = UpdateAsync(change, always);
-            await trying.WaitAsync(Patience, time);
+            pendingUpdate = UpdateAsync(change, always);
+            await pendingUpdate.WaitAsync(UpdateTimeout, time);
             return true;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
@@ -67,7 +66,7 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
         }
     }
 
-    /// <summary>The files are gone.</summary>
+    /// <summary>Call this after the files were deleted or moved away.</summary>
     public void Forget() => current = null;
 
     public ValueTask<Term> ReadAsync() => new(Known is { HighestTerm: > 0 } known ? new Term(known.HighestTerm) : Term.None);

@@ -2,12 +2,12 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>What metrics show of an open volume and its status does not carry. All counts only grow, and begin at zero with each source.</summary>
-/// <param name="Source">Counts: the service that is open.</param>
-/// <param name="Guest">Of a primary: requests of the guest by operation and by the time they took, see <see cref="LatencyBuckets"/>.</param>
-/// <param name="Errors">How often each of the seven errors occurred.</param>
-/// <param name="Forwards">Of a primary: forwards to its secondaries by the time they took, see <see cref="LatencyBuckets"/>.</param>
-/// <param name="Pauses">Checkpoints by the time for which guest writes were held.</param>
+/// <summary>The metrics of an open replica that are not in its status. Histograms use <see cref="LatencyBuckets"/>.</summary>
+/// <param name="Source">The open role. The counts only grow, and restart at zero with a new source.</param>
+/// <param name="Guest">Latency of guest requests, by operation. Primary only.</param>
+/// <param name="Errors">How often each error has occurred.</param>
+/// <param name="Forwards">Latency of forwarded requests. Primary only.</param>
+/// <param name="Pauses">How long checkpoints held guest writes.</param>
 public sealed record VolumeCounters(
     object Source,
     IReadOnlyDictionary<string, IReadOnlyList<long>> Guest,

@@ -1,22 +1,22 @@
 namespace Colo.Replication;
 
-/// <summary>Why a call on a volume is refused; the service maps each to one gRPC status.</summary>
+/// <summary>Why a call failed. The agent maps each kind to a gRPC status.</summary>
 public enum VolumeFaultKind
 {
     /// <summary>The caller's term is lower than one seen before.</summary>
     StaleTerm,
 
-    /// <summary>Wrong role, wrong order, or the arbiter's record says otherwise.</summary>
+    /// <summary>The replica's role or state, or the record, does not allow the call.</summary>
     Precondition,
 
     NotFound,
 
-    /// <summary>A field of the request; the message names it and what it allows.</summary>
+    /// <summary>The message names the invalid field and its allowed values.</summary>
     InvalidArgument,
 
     AlreadyExists,
 
-    /// <summary>The peer or the arbiter does not answer: the same call may succeed later.</summary>
+    /// <summary>The peer or the record is unreachable. A retry may succeed.</summary>
     Unavailable,
 
     Exhausted,
@@ -28,7 +28,7 @@ public enum VolumeFaultKind
     Failed,
 }
 
-/// <summary>A call that a volume refuses, with a sentence for a person. Never thrown on the I/O path.</summary>
+/// <summary>A failed call on a replica. Users see the message. Never thrown on the I/O path.</summary>
 public sealed class VolumeFaultException : Exception
 {
     public VolumeFaultException(VolumeFaultKind kind, string message, Exception? cause = null)

@@ -112,7 +112,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         {
             RpcException refused = await Should.ThrowAsync<RpcException>(call);
             refused.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
-            refused.Status.Detail.ShouldContain("term 1 of volume lower is over");
+            refused.Status.Detail.ShouldContain("term 1 of volume lower is outdated");
         }
     }
 

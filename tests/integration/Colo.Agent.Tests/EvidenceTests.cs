@@ -125,7 +125,7 @@ public sealed class EvidenceTests : IAsyncLifetime
         await machine.StartAsync();
         VolumeStatus status = await machine.StatusAsync("w");
         status.State.ShouldBe(ReplicaState.Faulted);
-        status.Fault.ShouldContain("in which no agent had it");
+        status.Fault.ShouldContain("before an agent opened it");
     }
 
     [Fact]

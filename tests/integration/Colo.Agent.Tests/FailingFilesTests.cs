@@ -19,7 +19,7 @@ public sealed class FailingFilesTests : IDisposable
         RpcException told = await Should.ThrowAsync<RpcException>(async () => await PrepareAsync(agent, "v", Role.Primary));
         told.StatusCode.ShouldBe(StatusCode.Aborted, told.Status.Detail);
         told.Status.Detail.ShouldContain("directory cannot be synced");
-        told.Status.Detail.ShouldContain("may be made again");
+        told.Status.Detail.ShouldContain("can be retried");
         await PrepareAsync(agent, "w", Role.Primary);
         await Guest.WriteAsync(agent.GuestUri("w"), 0x11, "0", "64k");
         await HealAsync(agent);
@@ -45,7 +45,7 @@ public sealed class FailingFilesTests : IDisposable
 
     [Theory]
     [InlineData("fdatasync:error=EIO", StatusCode.FailedPrecondition, "a flush failed")]
-    [InlineData("fdatasync:delay_enter=4s", StatusCode.Unavailable, "a flush did not end within 2 s")]
+    [InlineData("fdatasync:delay_enter=4s", StatusCode.Unavailable, "a flush timed out after 2 s")]
     public async Task A_secondary_whose_disk_cannot_be_flushed_is_refused_as_candidate(string fault, StatusCode code, string reason)
     {
         await using AgentUnderTest agent = await StartAsync("pool/v/disk.raw", fault, "--shutdown-timeout", "2s");

@@ -194,7 +194,7 @@ public sealed class LineageFilesTests : IDisposable
         await MakeAsync(async store =>
         {
             await store.WriteActivityAsync([1]);
-            await store.WhenWitnessedAsync();
+            await store.FlushRollbackGuardAsync();
             await store.WriteActivityAsync([2]);
         });
         byte[] good = await File.ReadAllBytesAsync(WitnessPath);

@@ -58,7 +58,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         await Eventually.TrueAsync(() => Open(replication) <= Colo.Nbd.Wire.NbdLimits.MaxHandshakesPerAddress, "and of replication");
 
         await Eventually.TrueAsync(() => held.All(h => IsClosed(h.Socket)), "silent connections end by themselves");
-        agent.Log.ShouldContain("there are too many");
+        agent.Log.ShouldContain("too many connections");
         agent.Log.Split('\n').Length.ShouldBeLessThan(200, "a flood of connections is no flood of lines");
     }
 

@@ -42,14 +42,14 @@ public class OptionsTests
     public void An_argument_that_is_no_option_is_refused_by_name() => Faults("--nod-name", "a")[0].ShouldContain("--nod-name");
 
     [Theory]
-    [InlineData("--node-name: 1-242 of [a-zA-Z0-9.-], not 'a b'", "--node-name=a b")]
+    [InlineData("--node-name: expected 1-242 of [a-zA-Z0-9.-], not 'a b'", "--node-name=a b")]
     [InlineData("--pool fast: an absolute path, not 'relative'", "--pool=fast=relative")]
     [InlineData("--pool: NAME=VALUE, each name once, not 'default=/tmp/p', 'default=/other'", "--pool=default=/other")]
-    [InlineData("--socket-directory: an absolute path, not 'relative'", "--socket-directory=relative")]
-    [InlineData("--grpc-listen: IP:port or unix:/path with a port of 0-65535, not '127.0.0.1'", "--grpc-listen=127.0.0.1")]
-    [InlineData("--grpc-listen: IP:port or unix:/path with a port of 0-65535, not 'unix:relative'", "--grpc-listen=unix:relative")]
-    [InlineData("--replication-listen: IP:port or unix:/path with a port of 0-65535, not '127.0.0.1:70000'", "--replication-listen=127.0.0.1:70000")]
-    [InlineData("--metrics-listen: IP:port with a port of 0-65535, not 'unix:/m'", "--metrics-listen=unix:/m")]
+    [InlineData("--socket-directory: expected an absolute path, not 'relative'", "--socket-directory=relative")]
+    [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1'", "--grpc-listen=127.0.0.1")]
+    [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not 'unix:relative'", "--grpc-listen=unix:relative")]
+    [InlineData("--replication-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1:70000'", "--replication-listen=127.0.0.1:70000")]
+    [InlineData("--metrics-listen: expected IP:port with a port of 0-65535, not 'unix:/m'", "--metrics-listen=unix:/m")]
     [InlineData("--max-volumes: a number from 1 to 4096, not '0'", "--max-volumes=0")]
     [InlineData("--log-format: text or json, not 'xml'", "--log-format=xml")]
     [InlineData("--tls-certificate-file, --tls-key-file, --tls-ca-file: all three, or none, or --tls-directory", "--tls-key-file=/dev/null")]
@@ -57,12 +57,12 @@ public class OptionsTests
     [InlineData("--kubernetes: auto, true or false, not 'maybe'", "--kubernetes=maybe")]
     [InlineData("--kubeconfig: no file at '/nowhere'", "--kubeconfig=/nowhere")]
     [InlineData("--advertise-ip (or POD_IP): an IP address, not 'node-a'", "--advertise-ip=node-a")]
-    [InlineData("--grpc-advertise: host:port, not 'node-a'", "--grpc-advertise=node-a")]
+    [InlineData("--grpc-advertise: expected host:port, not 'node-a'", "--grpc-advertise=node-a")]
     [InlineData("--guest-tls: auto, required or none, not 'maybe'", "--guest-tls=maybe")]
     [InlineData("--guest-tls: required needs --tls-directory", "--guest-tls=required")]
-    [InlineData("--guest-socket-group: the number of a group, not 'kvm'", "--guest-socket-group=kvm")]
-    [InlineData("--guest-socket-mode: octal, 0600 to 0666, not '0770'", "--guest-socket-mode=0770")]
-    [InlineData("--guest-socket-mode: octal, 0600 to 0666, not '0060'", "--guest-socket-mode=0060")]
+    [InlineData("--guest-socket-group: expected a numeric group ID, not 'kvm'", "--guest-socket-group=kvm")]
+    [InlineData("--guest-socket-mode: expected an octal mode from 0600 to 0666, not '0770'", "--guest-socket-mode=0770")]
+    [InlineData("--guest-socket-mode: expected an octal mode from 0600 to 0666, not '0060'", "--guest-socket-mode=0060")]
     public void A_value_that_is_not_allowed_names_its_option_and_what_is_allowed(string expected, string argument)
     {
         string[] others = [.. Minimal[..2].Where(_ => !argument.StartsWith("--node-name", StringComparison.Ordinal)), .. Minimal[2..]];

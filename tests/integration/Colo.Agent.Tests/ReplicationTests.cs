@@ -150,7 +150,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         await A.Client.StartAsync(new StartRequest { Volume = Ref(uid, 2) });
         ToolResult old = await Tool.RunAsync("qemu-img", "info", $"nbd://{A.ReplicationAddress}/{uid}@1");
         old.ExitCode.ShouldNotBe(0);
-        old.Error.ShouldContain("term 1 of volume connection is over");
+        old.Error.ShouldContain("term 1 of volume connection is outdated");
         (await Tool.RunAsync("nbdinfo", "--size", $"nbd://{A.ReplicationAddress}/{uid}@2")).EnsureSuccess().Trim().ShouldBe($"{SizeBytes}");
     }
 

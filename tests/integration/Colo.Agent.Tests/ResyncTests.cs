@@ -195,7 +195,7 @@ public class ResyncTests
         VolumeStatus status = await pair.A.StatusAsync(uid);
         status.State.ShouldBe(ReplicaState.Faulted, "it says that nothing but the first write differs");
         status.Fault.ShouldContain("lineage.map");
-        status.Fault.ShouldContain("an old copy was put back");
+        status.Fault.ShouldContain("an old copy was restored");
         await pair.A.KillAsync();
         await File.WriteAllTextAsync(Path.Combine(directory, "accept-disk"), uid);
         await pair.A.StartAsync();

@@ -160,7 +160,7 @@ public sealed class TlsTests : IDisposable
         // Half a set is not taken up.
         await File.WriteAllTextAsync(Path.Combine(mounted, "..data", "tls.key"), "no key");
         await Eventually.TrueAsync(
-            async () => await IsTakenAsync(port, after) && agent.Log.Contains("is not reloaded", StringComparison.Ordinal),
+            async () => await IsTakenAsync(port, after) && agent.Log.Contains("cannot reload certificate", StringComparison.Ordinal),
             "the former set stays in use, and the log says so");
     }
 

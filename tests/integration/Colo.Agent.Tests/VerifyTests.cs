@@ -81,7 +81,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task Checksums_are_fenced_as_the_replication_target_is()
     {
         string uid = await Pair.CreateAsync("fenced");
-        (await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(ReplicationNameOf(uid, 2)))).Message.ShouldContain("must be prepared under term 2");
+        (await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(ReplicationNameOf(uid, 2)))).Message.ShouldContain("must be prepared with term 2");
         await using NbdClientDevice checksums = await ConnectAsync(ReplicationNameOf(uid, 1));
         byte[] checksum = new byte[32];
         (await checksums.ReadAsync(0, checksum)).ShouldBe(Blocks.BlockStatus.Ok);

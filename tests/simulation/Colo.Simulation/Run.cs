@@ -149,7 +149,7 @@ internal sealed class Run
             Bounds.Look(world, machine);
             world.Verifies.Look(machine);
             int first = dice.Below(world.Registers.Count - 64);
-            if (machine.IsRunning && !machine.Process!.IsPaused && machine.Agent!.Volume.Replica.Secondary is { } secondary)
+            if (machine.IsRunning && !machine.Process!.IsPaused && machine.Agent!.Volume.Secondary is { } secondary)
             {
                 world.Own(machine.Process, world.Checkpoints.LookAsync(machine, secondary.Replica, first, 64));
             }

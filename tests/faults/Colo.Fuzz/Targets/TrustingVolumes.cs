@@ -6,7 +6,7 @@ using Colo.Replication;
 namespace Colo.Fuzz.Targets;
 
 /// <summary>The volumes of a node that exist on paper only: checks what the service hands to them, as the real ones trust it.</summary>
-internal sealed class TrustingVolumes(AgentOptions options) : IVolumes
+internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 {
     private const int MaxTextLength = 253;
     private const int MaxAddressLength = 512;

@@ -121,7 +121,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         {
             // The buffer of a commit that is not over is lost with the machine: the disk is a mixture, and nobody may read it. The guest was
             // promised nothing since the failover.
-            bool isMixture = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("mixture", StringComparison.Ordinal);
+            bool isMixture = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
             return !isMixture ? "it is faulted"
                 : run.Journal.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain) ? "a flush was answered before the commit had ended"
                 : null;
@@ -156,7 +156,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
             return "its promotion is forgotten: its term went back";
         }
 
-        if (run.Started <= certain && !node.Log.Contains("so is the last checkpoint", StringComparison.Ordinal))
+        if (run.Started <= certain && !node.Log.Contains("the last checkpoint are lost", StringComparison.Ordinal))
         {
             return "it does not say that its buffers are lost";
         }

@@ -17,7 +17,7 @@ public sealed class RecoveredNode : IAsyncDisposable
     private readonly string root;
     private readonly string node;
     private readonly WebApplication app;
-    private readonly VolumeCatalog catalog;
+    private readonly ReplicaRegistry catalog;
     private readonly StringBuilder log = new();
 
     private RecoveredNode(string root, string node, TimeSpan peerTimeout)
@@ -30,7 +30,7 @@ public sealed class RecoveredNode : IAsyncDisposable
             "--takeover-timeout", "0", // no other copy takes over here
         ]);
         app.Services.GetRequiredService<ILoggerFactory>().AddProvider(new Collecting(log));
-        catalog = app.Services.GetRequiredService<VolumeCatalog>();
+        catalog = app.Services.GetRequiredService<ReplicaRegistry>();
     }
 
     public string Log
@@ -47,7 +47,7 @@ public sealed class RecoveredNode : IAsyncDisposable
     /// <summary>Null where the node has no replica.</summary>
     public VolumeStatus? Status => catalog.Status("").SingleOrDefault();
 
-    public VolumeCatalog Calls => catalog;
+    public ReplicaRegistry Calls => catalog;
 
     public string ReplicationAddress => app.Services.GetRequiredService<Colo.Agent.Service.BoundAddresses>().Replication;
 

@@ -102,7 +102,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         held.SuspendedReason.ShouldNotBeEmpty();
         long acknowledged = writer.Acknowledged;
         await Eventually.TrueAsync(
-            () => Task.FromResult(pair.A.Log.Contains("the arbiter does not answer", StringComparison.Ordinal)), "the log says why");
+            () => Task.FromResult(pair.A.Log.Contains("the record is unavailable", StringComparison.Ordinal)), "the log says why");
 
         // At most the writes that were answered by both before the loss was seen.
         writer.Acknowledged.ShouldBeLessThanOrEqualTo(acknowledged + 1);

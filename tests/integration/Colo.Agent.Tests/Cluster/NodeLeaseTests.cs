@@ -45,7 +45,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         using TempDirectory otherDisks = new(onTmpfs: true);
         await using AgentUnderTest second = await pair.StartAgentAsync("a", otherDisks);
         (await second.WaitForExitAsync()).ShouldBe(1);
-        second.Log.ShouldContain("another agent with the node name a is alive at unix:" + pair.A.GrpcSocket);
+        second.Log.ShouldContain("another agent with the node name a runs at unix:" + pair.A.GrpcSocket);
         Annotation(await LeaseAsync(pair, "a"), "agent-instance").ShouldBe(first);
         (await pair.A.Client.StatusAsync(new Contracts.StatusRequest())).Node.Node.ShouldBe("a");
     }

@@ -97,7 +97,7 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         return drawn;
     }
 
-    public IReplicationObserver Observe(Role role, ReplicaNews news) => new SimNews(this, role, news);
+    public IReplicationObserver Observe(Role role, ReplicaObserver observer) => new SimNews(this, role, observer);
 
     public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) => World.Lives.PromotedAsync(Machine, spec, served);
 

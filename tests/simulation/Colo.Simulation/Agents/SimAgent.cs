@@ -38,7 +38,7 @@ internal sealed class SimAgent
 
     public SimProcess Process => parts.Process;
 
-    public VolumeHost Volume { get; private set; }
+    public Replica Volume { get; private set; }
 
     public bool IsStopping { get; private set; }
 
@@ -169,7 +169,7 @@ internal sealed class SimAgent
 
     private async Task<CheckpointReply> CheckpointAsync(long term, CancellationToken token)
     {
-        if (Volume.Replica.Primary is null)
+        if (Volume.Primary is null)
         {
             return await Volume.CheckpointAsync(term, token);
         }

@@ -49,18 +49,18 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public string CacheLife(StoredReplica last) => parts.Mutant.SeesRemounts ? Machine.CacheLife : $"{Machine.Boot}/0";
 
-    public Task RequireSameDiskAsync(ReplicaMetadata memory, ILogger log)
+    public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log)
     {
-        if (memory.Current.DiskIdentity != Machine.DiskIdentity)
+        if (metadata.Current.DiskIdentity != Machine.DiskIdentity)
         {
             throw new VolumeFaultException(
-                VolumeFaultKind.Damaged, $"the disk is another file ({Machine.DiskIdentity}) than this replica's ({memory.Current.DiskIdentity}): it was replaced or restored");
+                VolumeFaultKind.Damaged, $"the disk is another file ({Machine.DiskIdentity}) than this replica's ({metadata.Current.DiskIdentity}): it was replaced or restored");
         }
 
         return Task.CompletedTask;
     }
 
-    public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata memory, ILogger log) =>
+    public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log) =>
         throw new VolumeFaultException(VolumeFaultKind.Damaged, contradiction);
 
     public StoredReplica Closed(StoredReplica state) => state with { Clean = true };
@@ -114,7 +114,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         public async Task<string?> FindOldCopyAsync(long knownWrites) =>
             (await ReadAsync()).Writes is var writes && writes < knownWrites ? $"the lineage is at write {writes}, and had been at {knownWrites}" : null;
 
-        public Task WhenWitnessedAsync() => Task.CompletedTask;
+        public Task FlushRollbackGuardAsync() => Task.CompletedTask;
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }

@@ -5,7 +5,7 @@ using Rep = Colo.Replication;
 namespace Colo.Simulation.Agents;
 
 /// <summary>What a replica reports: to the agent's status, and to the coverage and the checks.</summary>
-internal sealed class SimNews(AgentParts parts, Role role, ReplicaNews news) : IReplicationObserver
+internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news) : IReplicationObserver
 {
     private readonly string name = role == Role.Primary ? "primary" : "secondary";
     private ReplicationState state = ReplicationState.None;
@@ -65,7 +65,7 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaNews news) : I
         {
             parts.World.Checkpoints.Told(parts.Machine, report);
         }
-        else if (parts.Machine.Agent!.Volume.Replica.Secondary is { } secondary)
+        else if (parts.Machine.Agent!.Volume.Secondary is { } secondary)
         {
             parts.World.Checkpoints.Closed(parts.Machine, secondary.Replica, report);
         }

@@ -20,7 +20,7 @@ internal static class Bounds
             world.Violated(new(Promise, $"{machine.Node}: {files.Activity.Count} hot extents, {files.Record.History.Count} former generations"));
         }
 
-        if (machine.Agent?.Volume.Replica.Secondary?.Replica is { } secondary)
+        if (machine.Agent?.Volume.Secondary?.Replica is { } secondary)
         {
             // Measured before each copy: passed by what is in flight at that moment, not by more.
             long most = world.Profile.BufferBytes + (world.Profile.ServerRequests * (long)Math.Max(world.Profile.ResyncChunkBytes, 64 << 10)) + (128 << 10);

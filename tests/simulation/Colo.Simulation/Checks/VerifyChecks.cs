@@ -134,7 +134,7 @@ internal sealed class VerifyChecks(SimWorld world)
 
     private static VerifyProgress? Of(Machine primary, out ServeState state)
     {
-        PrimaryReplica? replica = primary.IsRunning ? primary.Agent!.Volume.Replica.Primary?.Replica : null;
+        PrimaryReplica? replica = primary.IsRunning ? primary.Agent!.Volume.Primary?.Replica : null;
         state = replica?.ServeState ?? ServeState.Closed;
         return replica?.VerifyProgress;
     }

@@ -10,14 +10,14 @@ namespace Colo.Simulation.Control;
 internal sealed class Person(SimWorld world)
 {
     private static readonly string[] Damage =
-        ["checksum is wrong", "is another file", "old copy was put back", "is refused:", "mixture", "is at write"];
+        ["checksum is wrong", "is another file", "old copy was", "is refused:", "disk is inconsistent", "is at write"];
 
     /// <summary>The only copy that may serve is refused, with a name for it: no program decides what is to be lost.</summary>
     public bool MustDecide()
     {
         if (world.Operator!.Situation == VolumeSituation.RecordLost)
         {
-            return world.Machines.Any(m => IsDamage(m.Agent?.Volume.Replica.Fault));
+            return world.Machines.Any(m => IsDamage(m.Agent?.Volume.Fault));
         }
 
         if (world.Arbiter.Record is not { } record || world.Operator.Situation is not (VolumeSituation.PrimaryLost or VolumeSituation.Promoting or VolumeSituation.PrimaryUnprepared))
@@ -30,7 +30,7 @@ internal sealed class Person(SimWorld world)
 
     /// <summary>The machine still has the last checkpoint that it was promoted to.</summary>
     private static bool IsBufferThere(Machine machine) =>
-        machine.Agent!.Volume.Replica.Fault!.Contains("buffer of an unfinished failover was lost", StringComparison.Ordinal)
+        machine.Agent!.Volume.Fault!.Contains("buffer of an unfinished failover was lost", StringComparison.Ordinal)
         && machine.Buffers.Pairs.ContainsKey(machine.Buffers.Record.Epoch);
 
     public async Task HelpAsync(SimProcess watcher)
@@ -55,5 +55,5 @@ internal sealed class Person(SimWorld world)
 
     private static bool IsDamage(string? reason) => reason is not null && Damage.Any(d => reason.Contains(d, StringComparison.Ordinal));
 
-    private OpenReplica ReplicaOf(string node) => world.Machine(node).Agent!.Volume.Replica;
+    private Replica ReplicaOf(string node) => world.Machine(node).Agent!.Volume;
 }

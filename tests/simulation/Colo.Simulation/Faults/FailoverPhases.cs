@@ -36,7 +36,7 @@ internal static class FailoverPhases
             yield return "checkpoint";
         }
 
-        if (primary.Agent!.Volume.Replica.Primary is { } service)
+        if (primary.Agent!.Volume.Primary is { } service)
         {
             if (service.Replica.ResyncProgress is { State: ResyncState.Copying })
             {

@@ -58,7 +58,7 @@ internal sealed class Guest
         while (true)
         {
             await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(200)));
-            if (!machine.IsRunning || machine.Agent!.Volume.Replica.Primary is not { } primary)
+            if (!machine.IsRunning || machine.Agent!.Volume.Primary is not { } primary)
             {
                 continue;
             }

@@ -1,0 +1,57 @@
+using Colo.Agent.Volumes;
+using Colo.Contracts;
+using Colo.Replication;
+
+namespace Colo.Agent.Service;
+
+/// <summary>Polls for changes that no call caused, such as a lost connection or a full buffer. Idle while there is no watcher.</summary>
+public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster broadcaster) : BackgroundService
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using PeriodicTimer timer = new(Interval);
+        while (await timer.WaitForNextTickAsync(stoppingToken))
+        {
+            if (!broadcaster.IsWatched)
+            {
+                continue;
+            }
+
+            foreach (VolumeStatus status in Poll())
+            {
+                // Compare with the last broadcast, not the last poll. A call may have posted an older status in between.
+                if (broadcaster.Latest(status.Uid) is not { } last || !WithoutCounters(last).Equals(WithoutCounters(status)))
+                {
+                    broadcaster.Post(status);
+                }
+            }
+        }
+    }
+
+    /// <summary>I/O counters change with every guest request, so they are only sent along with other changes.</summary>
+    private static VolumeStatus WithoutCounters(VolumeStatus status)
+    {
+        VolumeStatus compared = status.Clone();
+        compared.Io = null;
+        return compared;
+    }
+
+    /// <summary>
+    /// A replica that is just being closed, promoted or fenced may throw. The next poll sees the result. An unhandled exception here would
+    /// stop the agent, and with it every guest's disk.
+    /// </summary>
+    private IReadOnlyList<VolumeStatus> Poll()
+    {
+        try
+        {
+            return replicas.Status("");
+        }
+        catch (Exception e)
+            when (e is ReplicationException or StaleTermException or VolumeFaultException or ObjectDisposedException or IOException)
+        {
+            return [];
+        }
+    }
+}

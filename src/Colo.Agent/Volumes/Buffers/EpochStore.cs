@@ -1,0 +1,231 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using System.Text;
+using Colo.Linux;
+using Colo.Qcow2;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Stores the checkpoint buffers as qcow2 files. The chain is disk, hidden-N.qcow2, active-N.qcow2, so qemu-img can read the last
+/// checkpoint. The file "epoch" names the current pair. The buffers survive a restart of the agent, but not a reboot. After a reboot only
+/// the record of a completed failover stays valid.
+/// </summary>
+public sealed class EpochStore : ICheckpointBuffers
+{
+    private const string RecordName = "epoch";
+    private const string RecordKind = "epoch";
+
+    /// <summary>The record has preallocated slots. A checkpoint is what frees space, so it must not need any.</summary>
+    private const int SlotBytes = 512;
+
+    private readonly string directory;
+    private readonly string diskPath;
+    private readonly long lengthBytes;
+    private readonly string boot;
+    private readonly string disk;
+    private readonly AtomicFile file;
+
+    /// <summary>The identity of each file that this process created, by path.</summary>
+    private readonly ConcurrentDictionary<string, string> identities = new(StringComparer.Ordinal);
+    private long recorded;
+    private EpochPhase? written;
+
+    /// <param name="directory">Holds only this replica's buffers. Created on demand.</param>
+    /// <param name="diskPath">The backing file of the hidden disk.</param>
+    /// <param name="lengthBytes">The size of the disk.</param>
+    /// <param name="boot">
+    /// A record is valid if its boot field starts with this: an <see cref="IReplicaFiles.CacheLife"/> or a boot ID. The default is the
+    /// current boot.
+    /// </param>
+    /// <param name="disk">
+    /// The identity of the disk file, or empty for any disk. Buffers in memory may belong to another disk, if the pool was mounted over a
+    /// replica that was created while it was missing.
+    /// </param>
+    public EpochStore(string directory, string diskPath, long lengthBytes, string? boot = null, string disk = "")
+    {
+        (this.directory, this.diskPath, this.lengthBytes) = (directory, diskPath, lengthBytes);
+        this.boot = boot ?? BootId.Current;
+        this.disk = disk.Replace(' ', '-');
+        file = new AtomicFile(
+            Path.Combine(directory, RecordName),
+            RecordKind,
+            older: static text => Parse(text.Span) is null ? null : text.ToArray(),
+            slotBytes: SlotBytes);
+    }
+
+    /// <summary>Called with true if the buffers may grow from now on.</summary>
+    public Action<bool>? InUse { get; init; }
+
+    /// <summary>True if the directory contains buffers.</summary>
+    public static bool IsIn(string directory) => File.Exists(Path.Combine(directory, RecordName));
+
+    public ValueTask<EpochRecord> ReadAsync() => new(Read());
+
+    public async ValueTask<EpochOverlays?> OpenAsync(long epoch)
+    {
+        RemoveAllBut(epoch);
+        if (!File.Exists(HiddenPath(epoch)) || !File.Exists(ActivePath(epoch)))
+        {
+            return null;
+        }
+
+        Qcow2Image hidden = Open(HiddenPath(epoch));
+        try
+        {
+            return new(epoch, hidden, Open(ActivePath(epoch)));
+        }
+        catch
+        {
+            await hidden.DisposeAsync();
+            throw;
+        }
+    }
+
+    public async ValueTask<EpochOverlays> PrepareAsync(long epoch) => await await FileThread.RunAsync(() => MakePairAsync(epoch));
+
+    private async Task<EpochOverlays> MakePairAsync(long epoch)
+    {
+        Directories.Create(directory);
+        Qcow2Image hidden = Create(HiddenPath(epoch), new(diskPath, "raw"));
+        try
+        {
+            return new(epoch, hidden, Create(ActivePath(epoch), new(Path.GetFileName(HiddenPath(epoch)), "qcow2")));
+        }
+        catch
+        {
+            await hidden.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Syncs the directory only if the phase changes. A power cut invalidates every checkpoint anyway, but Done stays valid after a reboot.
+    /// </summary>
+    public async ValueTask CommitAsync(EpochRecord record) => await FileThread.RunAsync(() => Commit(record));
+
+    private void Commit(EpochRecord record)
+    {
+        if (record.Epoch != recorded)
+        {
+            RequireOurs(HiddenPath(record.Epoch));
+            RequireOurs(ActivePath(record.Epoch));
+        }
+
+        Directories.Create(directory);
+        string text = string.Create(
+            CultureInfo.InvariantCulture, $"{record.Epoch} {record.Phase} {boot}{(disk.Length > 0 ? "+" + disk : "")}\n");
+        file.Write(Encoding.ASCII.GetBytes(text), syncName: record.Phase != written);
+        (recorded, written) = (record.Epoch, record.Phase);
+        InUse?.Invoke(record.Phase is not (EpochPhase.Viewless or EpochPhase.Done));
+    }
+
+    public async ValueTask DiscardAsync(EpochOverlays pair)
+    {
+        await pair.Active.DisposeAsync();
+        await pair.Hidden.DisposeAsync();
+        foreach (string path in new[] { ActivePath(pair.Epoch), HiddenPath(pair.Epoch) })
+        {
+            File.Delete(path);
+            identities.TryRemove(path, out _);
+        }
+    }
+
+    public void Clear()
+    {
+        file.Delete();
+        written = null;
+        RemoveAllBut(epoch: 0);
+        InUse?.Invoke(false);
+    }
+
+    /// <exception cref="StateFileException">The record is torn, unreadable or of a newer version.</exception>
+    public EpochRecord Read()
+    {
+        if (file.Read() is not { } content)
+        {
+            return EpochRecord.None;
+        }
+
+        (EpochRecord record, string of) = Parse(content.Bytes.Span)
+            ?? throw new StateFileException(StateFileError.Torn, file.Path, "holds no 'EPOCH PHASE BOOT'");
+
+        // An older version did not write the disk.
+        string[] owner = of.Split('+', 2);
+        bool isOfDisk = owner.Length < 2 || disk.Length == 0 || owner[1] == disk;
+        return isOfDisk && (owner[0].StartsWith(boot, StringComparison.Ordinal) || record.Phase == EpochPhase.Done)
+            ? record
+            : EpochRecord.None;
+    }
+
+    private static (EpochRecord Record, string Boot)? Parse(ReadOnlySpan<byte> text) =>
+        Encoding.ASCII.GetString(text).Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries) is [var number, var name, var of]
+        && long.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
+        && Enum.TryParse(name, out EpochPhase phase) && phase.ToString() == name
+            ? (new(epoch, phase), of)
+            : null;
+
+    /// <summary>Renames the image when it is complete, so that qemu-img can read every *.qcow2 after any crash.</summary>
+    private Qcow2Image Create(string path, Qcow2Backing backing)
+    {
+        string unfinished = path + ".new";
+        Qcow2Image image = Translate(() => Qcow2Image.Create(ImageFile.Create(unfinished), lengthBytes, backing));
+        identities[path] = FileIdentity.Of(unfinished).Name;
+        File.Move(unfinished, path, overwrite: true);
+        return image;
+    }
+
+    /// <summary>Checks that a restart would open the same file that is about to be used. Takes microseconds per checkpoint.</summary>
+    private void RequireOurs(string path)
+    {
+        if (!identities.TryGetValue(path, out string? made))
+        {
+            return;
+        }
+
+        string cause = !File.Exists(path) ? "is gone" : FileIdentity.Of(path).Name != made ? "is another file than the one in use" : "";
+        if (cause.Length > 0)
+        {
+            throw new FileNotFoundException(
+                $"{path} {cause}. Only this agent may change the directory of its buffers; is there a second one?", path);
+        }
+    }
+
+    private static Qcow2Image Open(string path) => Translate(() => Qcow2Image.Open(ImageFile.Open(path)));
+
+    /// <summary>Turns a <see cref="Qcow2Exception"/> into the exception that <see cref="IEpochStore"/> promises.</summary>
+    private static Qcow2Image Translate(Func<Qcow2Image> call)
+    {
+        try
+        {
+            return call();
+        }
+        catch (Qcow2Exception e)
+        {
+            StateFileError error = e.Fault == Qcow2Fault.Io ? StateFileError.Io : StateFileError.Torn;
+            string cause = e.Message.StartsWith(e.Path + ": ", StringComparison.Ordinal) ? e.Message[(e.Path.Length + 2)..] : e.Message;
+            throw new StateFileException(
+                error,
+                e.Path,
+                error == StateFileError.Io ? cause
+                    : $"is not a valid buffer: {cause}. Prepare with a higher term creates new buffers. Or rebuild the replica",
+                e);
+        }
+    }
+
+    private void RemoveAllBut(long epoch)
+    {
+        foreach (string path in Directory.Exists(directory) ? Directory.EnumerateFiles(directory, "*.qcow2*").ToArray() : [])
+        {
+            if (path != HiddenPath(epoch) && path != ActivePath(epoch))
+            {
+                File.Delete(path);
+            }
+        }
+    }
+
+    private string HiddenPath(long epoch) => Path.Combine(directory, string.Create(CultureInfo.InvariantCulture, $"hidden-{epoch}.qcow2"));
+
+    private string ActivePath(long epoch) => Path.Combine(directory, string.Create(CultureInfo.InvariantCulture, $"active-{epoch}.qcow2"));
+}

@@ -1,0 +1,148 @@
+using Colo.Linux;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Rejects a disk that was replaced, restored, or modified while it was closed. The state stores the file's identity at creation and at
+/// each clean close. The check runs before each open.
+/// </summary>
+/// <remarks>
+/// After a crash of the node there is no clean close to compare with. But no agent has touched the disk or its lineage in this boot, so a
+/// ctime in this boot reveals a restore, even into the same inode. This check cannot detect a rollback of the whole file system, or a
+/// restore during an earlier boot. The rollback guards, the peer and the record cover other cases, see the README.
+/// </remarks>
+internal static class DiskIdentityCheck
+{
+    /// <summary>
+    /// A user accepts a rejected disk by writing the volume's UID into this file. The next open deletes the file, and treats the disk's
+    /// history as unknown.
+    /// </summary>
+    public const string AcceptFileName = "accept-disk";
+
+    /// <summary>The kernel reports the boot time in whole seconds.</summary>
+    private static readonly TimeSpan BootTolerance = TimeSpan.FromSeconds(1);
+
+    /// <exception cref="VolumeFaultException">The disk was replaced or modified.</exception>
+    public static async Task RequireAsync(ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
+    {
+        FileIdentity found = FileIdentity.Of(paths.Disk);
+        if ((Contradiction(metadata.Current, found) ?? ChangeOfThisBoot(paths, metadata.Current, found) ?? OlderCopyAccepted(paths))
+            is { } contradiction)
+        {
+            await RequireAcceptedAsync($"{paths.Disk} {contradiction}", paths, metadata, log);
+            return;
+        }
+
+        await StoreMissingIdentityAsync(metadata, found);
+    }
+
+    /// <summary>Throws unless a user has accepted the disk despite the contradiction. An accepted disk loses its history.</summary>
+    public static async Task RequireAcceptedAsync(string contradiction, ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
+    {
+        StoredReplica known = metadata.Current;
+        string accept = Path.Combine(paths.Directory, AcceptFileName);
+        if (!File.Exists(accept) || File.ReadAllText(accept).Trim() != known.Spec.Uid)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Damaged,
+                $"{contradiction}. The disk is not trusted. Delete this replica so that it is rebuilt from the other copy. "
+                    + $"If you are sure that the disk is right, write the volume's uid into {accept}");
+        }
+
+        await metadata.UpdateAsync(s => s with
+        {
+            DiskIdentity = FileIdentity.Of(paths.Disk).Name,
+            Clean = false,
+            BootId = BootId.Current,
+            Generation = Guid.NewGuid().ToString("N"),
+            PeerGeneration = "",
+            IsVouchedFor = true,
+
+            // The lineage describes another disk. Null resets it at the next open.
+            LineageWrites = null,
+        });
+        File.Delete(accept);
+        log.DiskAccepted(known.Spec.Uid, accept);
+    }
+
+    /// <summary>Returns the state after a clean close. It is unclean if the disk's timestamps cannot be synced.</summary>
+    public static StoredReplica Closed(ReplicaFiles paths, StoredReplica state)
+    {
+        try
+        {
+            FileIdentity settled = FileIdentity.Settled(paths.Disk);
+            return state with { Clean = true, DiskIdentity = settled.Name, DiskChanged = settled.ChangedMicroseconds };
+        }
+        catch (IOException)
+        {
+            return state with { Clean = false };
+        }
+    }
+
+    /// <summary>A user may also accept a disk that passes these checks, because the record names newer data than it has.</summary>
+    private static string? OlderCopyAccepted(ReplicaFiles paths) =>
+        File.Exists(Path.Combine(paths.Directory, AcceptFileName))
+            ? $"was accepted in {AcceptFileName}, which does not contain the volume's uid"
+            : null;
+
+    private static string? Contradiction(StoredReplica known, FileIdentity found) =>
+        known.DiskIdentity.Length > 0 && known.DiskIdentity != found.Name
+            ? $"is another file ({found.Name}) than the disk of this replica ({known.DiskIdentity}): it was replaced or restored"
+        : known is { Clean: true, DiskChanged: > 0 } && known.DiskChanged != found.ChangedMicroseconds
+            ? $"was changed at {Time(found.ChangedMicroseconds)}, after the replica's last write at {Time(known.DiskChanged)}"
+        : null;
+
+    /// <summary>Checks a replica that was open when the node went down.</summary>
+    private static string? ChangeOfThisBoot(ReplicaFiles paths, StoredReplica known, FileIdentity disk)
+    {
+        if (known.Clean || !known.DiskCreated || known.BootId.Length == 0
+            || known.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
+            || BootId.Began > DateTimeOffset.MaxValue - BootTolerance)
+        {
+            return null;
+        }
+
+        long began = Microseconds(BootId.Began + BootTolerance);
+
+        // A time in the future proves nothing: the clock was set back or is not set yet. The clock of the former boot may have been ahead,
+        // so a change counts only if it came after the last pool probe of that boot.
+        long now = Microseconds(TimeProvider.System.GetUtcNow());
+        long formerEnd = paths.FormerBootEnded is { } ended ? Microseconds(ended) : 0;
+        if (IsOfThisBoot(disk))
+        {
+            return Changed(disk, "");
+        }
+
+        foreach (string file in LineageStore.FilesIn(paths.Directory))
+        {
+            if (FileIdentity.Of(file) is var found && IsOfThisBoot(found))
+            {
+                return Changed(found, $"cannot be trusted: {file} ");
+            }
+        }
+
+        return null;
+
+        bool IsOfThisBoot(FileIdentity what) => what.TouchedMicroseconds > Math.Max(began, formerEnd) && what.TouchedMicroseconds <= now;
+
+        string Changed(FileIdentity what, string of) =>
+            $"{of}was changed (content, name, owner or mode) at {Time(what.TouchedMicroseconds)}, "
+            + $"after the boot at {Time(began)} and before an agent opened it. "
+            + "The replica was open when the node went down, so an old copy may have been restored";
+    }
+
+    /// <summary>Adds the identity to the state of an older agent.</summary>
+    private static async Task StoreMissingIdentityAsync(ReplicaMetadata metadata, FileIdentity found)
+    {
+        if (metadata.Current.DiskIdentity.Length == 0)
+        {
+            await metadata.UpdateAsync(s => s with { DiskIdentity = found.Name });
+        }
+    }
+
+    private static long Microseconds(DateTimeOffset time) => (long)(time - DateTimeOffset.UnixEpoch).TotalMicroseconds;
+
+    private static string Time(long microseconds) =>
+        DateTime.UnixEpoch.AddMicroseconds(microseconds).ToString("O", System.Globalization.CultureInfo.InvariantCulture);
+}

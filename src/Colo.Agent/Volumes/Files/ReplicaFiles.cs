@@ -1,0 +1,188 @@
+using Colo.Agent.Hosting;
+using Colo.Agent.Options;
+using Colo.Agent.Pools;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Linux;
+using Colo.Replication;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The files of one replica. Guests and adoption rely on the paths staying the same across restarts.</summary>
+public sealed class ReplicaFiles : IReplicaFiles
+{
+    public const string StateFileName = "replica.state";
+    private const string DiskFileName = "disk.raw";
+    private const string GuardFileName = "replica.seen";
+    private const string SlowFlushFileName = "flush.slow";
+    private const string BufferDirectoryName = "buffer";
+
+    private readonly AgentOptions options;
+    private readonly BufferMemory memory;
+    private readonly string uid;
+    private string cacheLife = BootId.Current;
+
+    public ReplicaFiles(AgentOptions options, BufferMemory memory, string pool, string uid)
+    {
+        (this.options, this.memory, this.uid) = (options, memory, uid);
+        Directory = Path.Combine(options.Pools[pool], uid);
+    }
+
+    public string Directory { get; }
+
+    public string Disk => Path.Combine(Directory, DiskFileName);
+
+    /// <summary>The latest time at which the agent may have written in the former boot, by that boot's clock. Null if unknown.</summary>
+    public DateTimeOffset? FormerBootEnded =>
+        PoolProbe.LastOfFormerBoot(Path.GetDirectoryName(Directory)!) + options.Limits.ProbeInterval + options.Limits.ProbeTimeout;
+
+    public string State => Path.Combine(Directory, StateFileName);
+
+    /// <summary>The guard in tmpfs detects a restore of the whole directory. The one in the pool survives a reboot.</summary>
+    private IReadOnlyList<string> GuardPaths =>
+        [Path.Combine(Buffer(BufferMedium.Memory), GuardFileName), Path.Combine(Directory, GuardFileName)];
+
+    public static bool IsReplica(string directory) =>
+        File.Exists(Path.Combine(directory, StateFileName)) || File.Exists(Path.Combine(directory, DiskFileName));
+
+    public string GuestSocket => SocketOf(options, uid, Role.Primary);
+
+    public string VmViewSocket => SocketOf(options, uid, Role.Secondary);
+
+    public static string SocketOf(AgentOptions options, string uid, Role role) =>
+        Path.Combine(options.SocketDirectory, uid + (role == Role.Primary ? ".sock" : "-vmview.sock"));
+
+    public string Buffer(BufferMedium medium) =>
+        medium == BufferMedium.Disk
+            ? Path.Combine(Directory, BufferDirectoryName)
+            : Path.Combine(AgentDirectories.Memory(options), uid);
+
+    public bool HasDisk => File.Exists(Disk);
+
+    public IReplicaStateFile OpenState() => new StoredReplicaFile(State, GuardPaths);
+
+    public void Create() => PrivateDirectory.Create(Directory);
+
+    public string CreateDisk(long sizeBytes)
+    {
+        File.Delete(Disk);
+
+        // There is no I/O to wait for.
+        _ = RawFile.Create(Disk, sizeBytes).DisposeAsync().AsTask();
+        return FileIdentity.Of(Disk).Name;
+    }
+
+    /// <summary>Kept in tmpfs, so that it can be written while the disk hangs.</summary>
+    private string SlowFlush => Path.Combine(Buffer(BufferMedium.Memory), SlowFlushFileName);
+
+    public string CacheLife(StoredReplica last)
+    {
+        bool wasMarked = CacheMark.Renew(Disk);
+        bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
+            && (last.Clean || (wasMarked && !File.Exists(SlowFlush)));
+        return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
+    }
+
+    public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log) => DiskIdentityCheck.RequireAsync(this, metadata, log);
+
+    public async Task RequireWritableAsync(CancellationToken token)
+    {
+        string pool = Path.GetDirectoryName(Directory)!;
+        try
+        {
+            await Task.Run(() => PoolProbe.Write(pool), token).WaitAsync(options.Limits.ProbeTimeout, token);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or TimeoutException)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"{pool} cannot be written: {e.Message}", e);
+        }
+    }
+
+    public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log) =>
+        DiskIdentityCheck.RequireAcceptedAsync(contradiction, this, metadata, log);
+
+    public StoredReplica Closed(StoredReplica state) => DiskIdentityCheck.Closed(this, state);
+
+    public ICheckpointBuffers Buffers(ReplicaSpec spec)
+    {
+        BufferMedium medium = MediumFor(spec);
+
+        // Until a promotion to the last checkpoint is complete, the disk needs its buffers, even if it has lost writes meanwhile.
+        string life = spec.Role == Role.Primary ? BootId.Current : cacheLife;
+        return new EpochStore(Buffer(medium), Disk, spec.SizeBytes, life, HasDisk ? FileIdentity.Of(Disk).Name : "")
+        {
+            InUse = inUse => Reserve(medium, inUse ? spec.Buffer.LimitBytes : 0),
+        };
+    }
+
+    /// <summary>
+    /// An existing buffer stays where it is. A new one falls back to disk, so that a lack of memory never degrades a volume.
+    /// </summary>
+    private BufferMedium MediumFor(ReplicaSpec spec) =>
+        spec.Buffer.Medium == BufferMedium.Disk || EpochStore.IsIn(Buffer(BufferMedium.Disk)) ? BufferMedium.Disk
+        : EpochStore.IsIn(Buffer(BufferMedium.Memory)) || memory.TryReserve(uid, spec.Buffer.LimitBytes) ? BufferMedium.Memory
+        : BufferMedium.Disk;
+
+    private void Reserve(BufferMedium medium, long limitBytes)
+    {
+        if (medium == BufferMedium.Memory && limitBytes > 0)
+        {
+            memory.Reserve(uid, limitBytes);
+        }
+        else
+        {
+            memory.Release(uid);
+        }
+    }
+
+    public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) => await LineageStore.OpenAsync(Directory, sizeBytes);
+
+    public string SetAside()
+    {
+        string kept = SetAsideReplicas.Keep(Directory, uid, TimeProvider.System.GetUtcNow());
+
+        // The buffers and the rollback guard in tmpfs are useless without the state.
+        Directories.Delete(Buffer(BufferMedium.Memory));
+        memory.Release(uid);
+        return kept;
+    }
+
+    public void Delete()
+    {
+        foreach (BufferMedium medium in new[] { BufferMedium.Memory, BufferMedium.Disk })
+        {
+            Directories.Delete(Buffer(medium));
+        }
+
+        memory.Release(uid);
+
+        // Delete the disk first. After an interruption the state still exists, so the deletion can be retried.
+        Directories.DeleteFile(Disk);
+        Directories.Delete(Directory);
+    }
+
+    /// <exception cref="FileOpenException">The disk is missing, or another process has locked it.</exception>
+    public ILocalDisk OpenDisk(ReplicaSpec spec)
+    {
+        // An older version left the directory readable for other users.
+        PrivateDirectory.Close(Directory);
+
+        // CacheLife has seen the marker of the former process, and the result is stored by now.
+        if (File.Exists(SlowFlush))
+        {
+            File.Delete(SlowFlush);
+        }
+
+        RawFile disk = RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) });
+        if (disk.LengthBytes == spec.SizeBytes)
+        {
+            return disk;
+        }
+
+        // There is no I/O to wait for.
+        _ = disk.DisposeAsync().AsTask();
+        throw new VolumeFaultException(
+            VolumeFaultKind.Damaged, $"{Disk} has {disk.LengthBytes} bytes, the replica's state says {spec.SizeBytes}");
+    }
+}

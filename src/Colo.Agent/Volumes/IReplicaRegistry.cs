@@ -1,0 +1,46 @@
+using Colo.Contracts;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// The replicas of this node. Arguments are already validated. A failed call throws <see cref="VolumeFaultException"/>. The fuzzer
+/// implements this interface to check that validation.
+/// </summary>
+public interface IReplicaRegistry
+{
+    /// <summary>Cancellation only ends the wait. Work that has begun is completed.</summary>
+    Task<(VolumeStatus Status, bool Created)> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token);
+
+    Task<VolumeStatus> StartAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, CancellationToken token);
+
+    Task<CheckpointReply> CheckpointAsync(VolumeRef volume, CancellationToken token);
+
+    Task<VolumeStatus> StartVerifyAsync(VolumeRef volume, string id, long bytesPerSecond);
+
+    ReplicaError? GetError(VolumeRef volume);
+
+    Task<VolumeStatus> StopAsync(
+        VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token);
+
+    Task CheckPromotionAsync(VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token);
+
+    Task<VolumeStatus> AttachSecondaryAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token);
+
+    Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token);
+
+    Task ReleaseAsync(VolumeRef volume, CancellationToken token);
+
+    Task DeleteAsync(DeleteRequest request, CancellationToken token);
+
+    /// <summary>The current status of one replica, or of all if the UID is empty.</summary>
+    IReadOnlyList<VolumeStatus> Status(string uid);
+
+    int Count { get; }
+
+    /// <summary>The pool space that the disks and buffers may grow to.</summary>
+    long ProvisionedBytes(string pool);
+
+    /// <summary>Null if the replica is not open.</summary>
+    VolumeCounters? Counters(string uid);
+}

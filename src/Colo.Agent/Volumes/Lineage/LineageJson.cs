@@ -1,0 +1,163 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Converts lineages and announcements to and from JSON, for the state file and the peer. Validates what it reads.</summary>
+internal static class LineageJson
+{
+    private const int CurrentVersion = 1;
+
+    /// <summary>The longest name of a node in Kubernetes. The other names here are shorter.</summary>
+    private const int MaxNameLength = 253;
+
+    public static byte[] Write(LineageRecord record) =>
+        JsonSerializer.SerializeToUtf8Bytes(ToStored(record), LineageJsonContext.Default.StoredLineage);
+
+    /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
+    public static LineageRecord Read(ReadOnlySpan<byte> json) =>
+        FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null"));
+
+    public static byte[] Write(LineageAnnouncement message) => JsonSerializer.SerializeToUtf8Bytes(
+        new StoredAnnouncement(
+            message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
+            [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value),
+        LineageJsonContext.Default.StoredAnnouncement);
+
+    /// <exception cref="JsonException">The JSON is not a valid announcement.</exception>
+    public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
+    {
+        StoredAnnouncement message = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredAnnouncement)
+            ?? throw new JsonException("null");
+        return message is { Term: >= 1, PrimaryNode.Length: <= MaxNameLength } && message.To != Guid.Empty
+            && message.History is not { Count: > LineageRecord.MaxHistory + 1 }
+            && message.Copies is not { Count: > LineageRecord.MaxCopies }
+            ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode, message.PrimaryWrites)
+            {
+                History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
+                Copies = FromStored(message.Copies ?? []),
+                PrimaryCopy = new(message.PrimaryCopy),
+            }
+            : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
+    }
+
+    private static IReadOnlyList<StoredCopy> ToStored(IReadOnlyList<OtherCopy> copies) =>
+        [.. copies.Select(c => new StoredCopy(c.Node, c.Content.Value))];
+
+    private static IReadOnlyList<OtherCopy> FromStored(IReadOnlyList<StoredCopy> copies) =>
+        copies.All(c => c is { Node.Length: <= MaxNameLength })
+            ? [.. copies.Select(c => new OtherCopy(c.Node, new(c.Content)))]
+            : throw new JsonException("the node name of a copy is missing or too long");
+
+    private static StoredLineage ToStored(LineageRecord lineage) => new()
+    {
+        Version = CurrentVersion,
+        Term = lineage.Term,
+        Current = lineage.Current.Value,
+        Base = lineage.Base.Value,
+        Target = lineage.Target.Value,
+        History = [.. lineage.History.Select(id => id.Value)],
+        Copies = ToStored(lineage.Copies),
+        Recorded = lineage.Recorded.Value,
+        Attached = lineage.Attached,
+        ServedAlone = lineage.ServedAlone,
+        MayMissWrites = lineage.MayMissWrites,
+        Suspects = lineage.Suspects,
+        AtRisk = lineage.AtRisk,
+        Life = lineage.Life,
+        PeerNode = lineage.PeerNode,
+        PeerLife = lineage.PeerLife,
+        PeerWrites = lineage.PeerWrites,
+        PeerCopy = lineage.PeerCopy.Value,
+        Copy = lineage.Copy.Value,
+        Writes = lineage.Writes,
+    };
+
+    private static LineageRecord FromStored(StoredLineage lineage) => IsComplete(lineage)
+        ? new()
+        {
+            Term = lineage.Term,
+            Current = new(lineage.Current),
+            Base = new(lineage.Base),
+            Target = new(lineage.Target),
+            History = [.. lineage.History.Select(id => new GenerationId(id))],
+            Copies = FromStored(lineage.Copies),
+            Recorded = new(lineage.Recorded),
+            Attached = lineage.Attached,
+
+            // An older agent did not write this. The closest equivalent is a bitmap without an attached secondary.
+            ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
+            MayMissWrites = lineage.MayMissWrites,
+            Suspects = lineage.Suspects,
+            AtRisk = lineage.AtRisk,
+            Life = lineage.Life,
+            PeerNode = lineage.PeerNode,
+            PeerLife = lineage.PeerLife,
+            PeerWrites = lineage.PeerWrites,
+            PeerCopy = new(lineage.PeerCopy),
+            Copy = new(lineage.Copy),
+            Writes = lineage.Writes,
+        }
+        : throw new JsonException($"version {lineage.Version} with {lineage.History?.Count ?? 0} generations, or a field is missing");
+
+    /// <summary>The JSON reader enforces neither non-null properties nor lengths.</summary>
+    private static bool IsComplete(StoredLineage lineage) =>
+        lineage is { Version: >= 1 and <= CurrentVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
+        && lineage is { Life.Length: <= MaxNameLength, PeerNode.Length: <= MaxNameLength, PeerLife.Length: <= MaxNameLength }
+        && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies.Count: <= LineageRecord.MaxCopies };
+}
+
+internal sealed record StoredLineage
+{
+    public required int Version { get; init; }
+
+    public long Term { get; init; }
+
+    public Guid Current { get; init; }
+
+    public Guid Base { get; init; }
+
+    public Guid Target { get; init; }
+
+    public IReadOnlyList<Guid> History { get; init; } = [];
+
+    public IReadOnlyList<StoredCopy> Copies { get; init; } = [];
+
+    public Guid Recorded { get; init; }
+
+    public bool Attached { get; init; }
+
+    public bool? ServedAlone { get; init; }
+
+    public bool MayMissWrites { get; init; }
+
+    public IReadOnlyList<int> Suspects { get; init; } = [];
+
+    public IReadOnlyList<int> AtRisk { get; init; } = [];
+
+    public string Life { get; init; } = "";
+
+    public string PeerNode { get; init; } = "";
+
+    public string PeerLife { get; init; } = "";
+
+    public long PeerWrites { get; init; }
+
+    public Guid PeerCopy { get; init; }
+
+    public Guid Copy { get; init; }
+
+    public long Writes { get; init; }
+}
+
+internal sealed record StoredCopy(string Node, Guid Content);
+
+internal sealed record StoredAnnouncement(
+    long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
+    IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default);
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(StoredLineage))]
+[JsonSerializable(typeof(StoredAnnouncement))]
+internal sealed partial class LineageJsonContext : JsonSerializerContext;

@@ -1,0 +1,284 @@
+using System.Buffers.Binary;
+using Colo.Blocks;
+using Colo.Linux;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// The file lineage.map: the activity log and the bitmap of changed grains. The file is rejected if its header or both log slots are
+/// damaged. A damaged sector of the bitmap counts as all changed.
+/// </summary>
+/// <remarks>
+/// The layout, little-endian:
+/// <code>
+/// 0            header: magic "COLOLMAP", version, disk size, CRC-32C
+/// 4096, 12288  log slots: magic, sequence, count, CRC-32C of the rest of the slot, extent numbers
+/// 20480        bitmap, see MapSector
+/// </code>
+/// The slots are written alternately. The valid one with the higher sequence is current.
+/// Version 1 had no header and a plain bitmap. It is converted when it is opened.
+/// </remarks>
+internal sealed class LineageMapFile : IAsyncDisposable
+{
+    public const int CurrentVersion = 2;
+
+    private const ulong HeaderMagic = 0x50414d4c4f4c4f43;
+    private const ulong SlotMagic = 0x5654434f4c4f4343;
+    private const int SlotBytes = 8192;
+    private const int FirstSlotAt = 4096;
+    private const int SlotHeaderBytes = 24;
+    private const int SlotChecksumAt = 20;
+    private const int HeaderChecksumAt = 24;
+    internal const int MapAt = FirstSlotAt + (2 * SlotBytes);
+    private const int UnitBytes = MapSector.BitBytes;
+    private const int SectorBytes = MapSector.Bytes;
+    private const int SectorsPerTransfer = 128;
+
+    private readonly RawFile file;
+    private readonly string path;
+    private readonly long mapBytes;
+
+    private LineageMapFile(RawFile file, string path, long diskBytes) =>
+        (this.file, this.path, mapBytes) = (file, path, BytesOfMap(diskBytes));
+
+    /// <summary>The sequence number of the last write of the activity log.</summary>
+    public long Sequence { get; private set; }
+
+    public BlockStatus FlushFailure => file.FlushFailure;
+
+    public int DamagedSectors { get; private set; }
+
+    /// <exception cref="StateFileException">The file is damaged, of a newer version, or for another disk.</exception>
+    public static async Task<LineageMapFile> OpenAsync(string path, long diskBytes)
+    {
+        LineageMapFile map = new(RawFile.Open(path), path, diskBytes);
+        try
+        {
+            if (await map.IsCurrentAsync(diskBytes))
+            {
+                await map.AllocateSlotsAsync();
+                return map;
+            }
+
+            IReadOnlyList<int> extents = await map.ReadActivityAsync(mayBeBlank: true);
+            byte[] bits = new byte[map.mapBytes];
+            map.Require(await map.file.ReadAsync(MapAt, bits), "reading the map");
+            await map.DisposeAsync();
+            return await CreateAsync(path, diskBytes, map.Sequence, extents, bits);
+        }
+        catch
+        {
+            await map.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Creates an empty file, atomically and durably. Its activity log continues after the given sequence number.</summary>
+    public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence) =>
+        CreateAsync(path, diskBytes, sequence, [], bits: null);
+
+    public Task<IReadOnlyList<int>> ReadActivityAsync() => ReadActivityAsync(mayBeBlank: false);
+
+    public async Task WriteActivityAsync(IReadOnlyList<int> extents)
+    {
+        long next = Sequence + 1;
+        byte[] slot = new byte[SlotHeaderBytes + (extents.Count * sizeof(int))];
+        BinaryPrimitives.WriteUInt64LittleEndian(slot, SlotMagic);
+        BinaryPrimitives.WriteInt64LittleEndian(slot.AsSpan(8), next);
+        BinaryPrimitives.WriteInt32LittleEndian(slot.AsSpan(16), extents.Count);
+        for (int i = 0; i < extents.Count; i++)
+        {
+            BinaryPrimitives.WriteInt32LittleEndian(slot.AsSpan(SlotHeaderBytes + (i * sizeof(int))), extents[i]);
+        }
+
+        BinaryPrimitives.WriteUInt32LittleEndian(slot.AsSpan(SlotChecksumAt), ChecksumOfSlot(slot));
+        Require(
+            await file.WriteAsync(FirstSlotAt + (next % 2 * SlotBytes), slot, RequestFlags.ForceUnitAccess),
+            "writing the activity log");
+
+        // Advance only after success. A failed write is retried in the same slot, so the other slot stays valid.
+        Sequence = next;
+    }
+
+    public async Task ReadMapAsync(long offsetBytes, Memory<byte> destination)
+    {
+        RequireUnits(offsetBytes, destination.Length);
+        long first = offsetBytes / UnitBytes;
+        byte[] sectors = new byte[MapSector.CountOf(destination.Length) * SectorBytes];
+        Require(await file.ReadAsync(MapAt + (first * SectorBytes), sectors.AsMemory()), "reading the map");
+        for (int at = 0, i = 0; at < destination.Length; at += UnitBytes, i++)
+        {
+            Span<byte> bits = destination.Span.Slice(at, Math.Min(UnitBytes, destination.Length - at));
+            DamagedSectors += MapSector.TryRead(sectors.AsSpan(i * SectorBytes, SectorBytes), first + i, bits) ? 0 : 1;
+        }
+    }
+
+    public void WriteMap(long offsetBytes, ReadOnlySpan<byte> source)
+    {
+        RequireUnits(offsetBytes, source.Length);
+        long first = offsetBytes / UnitBytes;
+        byte[] sectors = new byte[MapSector.CountOf(source.Length) * SectorBytes];
+        MapSector.Write(sectors, first, source);
+
+        // The write goes to the page cache and normally completes at once. Only a slow file system blocks here.
+        ValueTask<BlockStatus> written = file.WriteAsync(MapAt + (first * SectorBytes), sectors);
+        Require(written.IsCompleted ? written.Result : written.AsTask().GetAwaiter().GetResult(), "writing the map");
+    }
+
+    public async Task SyncAsync() => Require(await file.FlushAsync(), "syncing the map");
+
+    public ValueTask DisposeAsync() => file.DisposeAsync();
+
+    private static long BytesOfMap(long diskBytes) => DirtyBitmap.StoredBytesFor(diskBytes, grainBytes: 4096);
+
+    private static long LengthFor(long diskBytes) => MapAt + (MapSector.CountOf(BytesOfMap(diskBytes)) * SectorBytes);
+
+    private static long LengthOfVersion1(long diskBytes) => MapAt + ((((diskBytes + 4095) / 4096 / 8) + 8 + 4095) / 4096 * 4096);
+
+    private static byte[] Header(long diskBytes)
+    {
+        byte[] header = new byte[HeaderChecksumAt + sizeof(uint)];
+        BinaryPrimitives.WriteUInt64LittleEndian(header, HeaderMagic);
+        BinaryPrimitives.WriteInt64LittleEndian(header.AsSpan(8), CurrentVersion);
+        BinaryPrimitives.WriteInt64LittleEndian(header.AsSpan(16), diskBytes);
+        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(HeaderChecksumAt), Crc32C.Of(header.AsSpan(0, HeaderChecksumAt)));
+        return header;
+    }
+
+    /// <summary>Validates the header. Returns false for version 1, which is recognized by its length and empty header.</summary>
+    private async Task<bool> IsCurrentAsync(long diskBytes)
+    {
+        byte[] header = new byte[HeaderChecksumAt + sizeof(uint)];
+        if (file.LengthBytes >= MapAt)
+        {
+            Require(await file.ReadAsync(0, header), "reading its header");
+        }
+
+        if (header.AsSpan().IsAllZero() && file.LengthBytes == LengthOfVersion1(diskBytes))
+        {
+            return false;
+        }
+
+        if (BinaryPrimitives.ReadUInt64LittleEndian(header) != HeaderMagic
+            || BinaryPrimitives.ReadUInt32LittleEndian(header.AsSpan(HeaderChecksumAt)) != Crc32C.Of(header.AsSpan(0, HeaderChecksumAt)))
+        {
+            throw new StateFileException(StateFileError.Torn, path, $"has no valid header ({file.LengthBytes} bytes)");
+        }
+
+        long version = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(8));
+        if (version != CurrentVersion)
+        {
+            throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}; {CurrentVersion} is known");
+        }
+
+        long of = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
+        return of == diskBytes && file.LengthBytes == LengthFor(diskBytes)
+            ? true
+            : throw new StateFileException(
+                StateFileError.Torn,
+                path,
+                $"is for a disk of {of} bytes and is {file.LengthBytes} bytes long; expected {diskBytes} and {LengthFor(diskBytes)}");
+    }
+
+    private static async Task<LineageMapFile> CreateAsync(
+        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits)
+    {
+        string unfinished = path + ".new";
+        File.Delete(unfinished);
+        LineageMapFile made = new(RawFile.Create(unfinished, LengthFor(diskBytes)), path, diskBytes) { Sequence = sequence };
+        try
+        {
+            made.Require(await made.file.WriteAsync(0, Header(diskBytes)), "writing its header");
+            await made.AllocateSlotsAsync();
+            await made.WriteActivityAsync(extents);
+            made.WriteWholeMap(bits);
+            await made.SyncAsync();
+            Directories.Rename(unfinished, path);
+            return made;
+        }
+        catch
+        {
+            await made.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Writes every sector, even if no bit is set (null), so that a degraded primary can mark writes in a full pool.</summary>
+    private void WriteWholeMap(byte[]? bits)
+    {
+        byte[] zeroes = new byte[SectorsPerTransfer * UnitBytes];
+        for (long at = 0; at < mapBytes; at += zeroes.Length)
+        {
+            int length = (int)Math.Min(zeroes.Length, mapBytes - at);
+            WriteMap(at, bits is null ? zeroes.AsSpan(0, length) : bits.AsSpan((int)at, length));
+        }
+    }
+
+    /// <summary>Rewrites both slots unchanged, so that later writes of the log need no free space.</summary>
+    private async Task AllocateSlotsAsync()
+    {
+        byte[] slots = new byte[2 * SlotBytes];
+        if (await file.ReadAsync(FirstSlotAt, slots.AsMemory()) == BlockStatus.Ok)
+        {
+            // Ignore a failure. A full pool may have space at the next start.
+            await file.WriteAsync(FirstSlotAt, slots);
+        }
+    }
+
+    private async Task<IReadOnlyList<int>> ReadActivityAsync(bool mayBeBlank)
+    {
+        byte[] slots = new byte[2 * SlotBytes];
+        Require(await file.ReadAsync(FirstSlotAt, slots.AsMemory()), "reading the activity log");
+        IReadOnlyList<int> newest = [];
+        bool isValid = mayBeBlank && slots.AsSpan().IsAllZero();
+        for (int slot = 0; slot < 2; slot++)
+        {
+            if (TryParse(slots.AsSpan(slot * SlotBytes, SlotBytes), out long number, out List<int> extents)
+                && (number > Sequence || !isValid))
+            {
+                (Sequence, newest, isValid) = (number, extents, true);
+            }
+        }
+
+        return isValid ? newest : throw new StateFileException(StateFileError.Torn, path, "both slots of the activity log are damaged");
+    }
+
+    private static bool TryParse(ReadOnlySpan<byte> slot, out long number, out List<int> extents)
+    {
+        (number, extents) = (0, []);
+        int count = BinaryPrimitives.ReadInt32LittleEndian(slot[16..]);
+        if (BinaryPrimitives.ReadUInt64LittleEndian(slot) != SlotMagic || count is < 0 or > ActivityLog.Capacity
+            || ChecksumOfSlot(slot[..(SlotHeaderBytes + (count * sizeof(int)))])
+                != BinaryPrimitives.ReadUInt32LittleEndian(slot[SlotChecksumAt..]))
+        {
+            return false;
+        }
+
+        number = BinaryPrimitives.ReadInt64LittleEndian(slot[8..]);
+        for (int i = 0; i < count; i++)
+        {
+            extents.Add(BinaryPrimitives.ReadInt32LittleEndian(slot[(SlotHeaderBytes + (i * sizeof(int)))..]));
+        }
+
+        return true;
+    }
+
+    private static uint ChecksumOfSlot(ReadOnlySpan<byte> slot) => Crc32C.Of(slot[..SlotChecksumAt], slot[SlotHeaderBytes..]);
+
+    private void RequireUnits(long offsetBytes, int lengthBytes)
+    {
+        if (offsetBytes % UnitBytes != 0 || (lengthBytes % UnitBytes != 0 && offsetBytes + lengthBytes != mapBytes))
+        {
+            throw new ArgumentException($"whole units of {UnitBytes} bytes, not {lengthBytes} at {offsetBytes}", nameof(offsetBytes));
+        }
+    }
+
+    private void Require(BlockStatus status, string what)
+    {
+        if (status != BlockStatus.Ok)
+        {
+            throw new StateFileException(StateFileError.Io, path, $"{what}: {status}");
+        }
+    }
+}

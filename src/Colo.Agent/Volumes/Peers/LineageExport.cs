@@ -1,0 +1,185 @@
+using System.Buffers.Binary;
+using System.Text.Json;
+using Colo.Blocks;
+using Colo.Nbd.Client;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Presents a secondary's lineage as a small disk, so that agents need no protocol besides NBD. A read returns the report. A write at
+/// offset 0 is the primary's announcement, and is acknowledged when it is durable. An older agent has no such export and gets a full copy.
+/// </summary>
+/// <remarks>
+/// The layout, little-endian: the length of the JSON, 1 if there is a bitmap, the JSON. The bitmap starts at 64 KiB and is read in
+/// multiples of 8 bytes. A read at offset 0 takes the snapshot that later reads continue with.
+/// </remarks>
+internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Action<string> refused) : IBlockDevice
+{
+    private const int HeaderBytes = 8;
+    private const int TextBytes = 64 << 10;
+    private const int MapReadBytes = 1 << 20;
+    private const int GrainBytes = 4096;
+
+    private readonly SemaphoreSlim gate = new(1);
+    private byte[] snapshotText = new byte[TextBytes];
+    private DirtyBitmap? snapshotMap;
+
+    public long LengthBytes { get; } = TextBytes + Padded(DirtyBitmap.StoredBytesFor(diskBytes, GrainBytes));
+
+    public DeviceCapabilities Capabilities { get; } = new();
+
+    public static string NameOf(string export) => export + "/lineage";
+
+    /// <summary>Runs on the primary. Reads the report from the secondary's export.</summary>
+    /// <exception cref="ReplicationException">The read failed, or the report is invalid.</exception>
+    public static async Task<LineageReport> ReadReportAsync(IBlockDevice device, long diskBytes)
+    {
+        byte[] text = new byte[TextBytes];
+        Require(await device.ReadAsync(0, text.AsMemory()), "reading the secondary's lineage");
+        try
+        {
+            LineageRecord record = LineageJson.Read(TextOf(text));
+            if (BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0)
+            {
+                return new(record, null);
+            }
+
+            DirtyBitmap dirty = new(diskBytes, GrainBytes);
+            byte[] bits = new byte[Math.Min(MapReadBytes, dirty.StoredBytes)];
+            for (long at = 0; at < dirty.StoredBytes; at += bits.Length)
+            {
+                Memory<byte> piece = bits.AsMemory(0, (int)Math.Min(bits.Length, dirty.StoredBytes - at));
+                Require(await device.ReadAsync(TextBytes + at, piece), "reading the secondary's map");
+                dirty.UnionWith(at, piece.Span);
+            }
+
+            return new(record, dirty);
+        }
+        catch (JsonException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"the secondary sent an invalid lineage: {e.Message}", inner: e);
+        }
+    }
+
+    public static async Task AnnounceAsync(IBlockDevice device, LineageAnnouncement announcement)
+    {
+        byte[] json = LineageJson.Write(announcement);
+        byte[] text = new byte[GrainBytes];
+        BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
+        json.CopyTo(text, HeaderBytes);
+        Require(await device.WriteAsync(0, text), "the announcement to the secondary");
+    }
+
+    public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+    {
+        BlockStatus status = this.CheckRead(offsetBytes, destination.Length);
+        if (status != BlockStatus.Ok)
+        {
+            return status;
+        }
+
+        int textLength = (int)Math.Clamp(TextBytes - offsetBytes, 0, destination.Length);
+        if (textLength < destination.Length && (offsetBytes % sizeof(long) != 0 || destination.Length % sizeof(long) != 0))
+        {
+            return BlockStatus.InvalidArgument;
+        }
+
+        await gate.WaitAsync();
+        try
+        {
+            if (offsetBytes == 0)
+            {
+                LineageReport? report = replica.ReportLineage();
+                (snapshotText, snapshotMap) = (Compose(report), report?.Dirty);
+            }
+
+            if (textLength > 0)
+            {
+                snapshotText.AsSpan((int)offsetBytes, textLength).CopyTo(destination.Span);
+            }
+
+            CopyMap(offsetBytes + textLength - TextBytes, destination.Span[textLength..]);
+            return BlockStatus.Ok;
+        }
+        finally
+        {
+            gate.Release();
+        }
+    }
+
+    public async ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+    {
+        if (offsetBytes != 0 || source.Length is < HeaderBytes or > TextBytes)
+        {
+            return BlockStatus.InvalidArgument;
+        }
+
+        try
+        {
+            await replica.AnnounceAsync(LineageJson.ReadAnnouncement(TextOf(source.Span)));
+            return BlockStatus.Ok;
+        }
+        catch (Exception e) when (e is JsonException or ReplicationException or IOException)
+        {
+            refused(e.Message);
+            return BlockStatus.IoError;
+        }
+    }
+
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        new(BlockStatus.NotSupported);
+
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => new(BlockStatus.NotSupported);
+
+    public ValueTask<BlockStatus> FlushAsync() => new(BlockStatus.Ok);
+
+    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
+    {
+        extents.Add(new(range, ExtentKind.Data));
+        return new(BlockStatus.Ok);
+    }
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    /// <summary>Pads with zeroes after the end of the bitmap.</summary>
+    private void CopyMap(long storedOffset, Span<byte> destination)
+    {
+        int length = (int)Math.Clamp((snapshotMap?.StoredBytes ?? 0) - storedOffset, 0, destination.Length);
+        if (length > 0)
+        {
+            snapshotMap!.CopyTo(storedOffset, destination[..length]);
+        }
+
+        destination[length..].Clear();
+    }
+
+    private static byte[] Compose(LineageReport? report)
+    {
+        // The peer does not need these two lists, and they can grow with the size of the disk.
+        byte[] json = LineageJson.Write((report?.Record ?? LineageRecord.Empty) with { Suspects = [], AtRisk = [] });
+        byte[] text = new byte[TextBytes];
+        BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(text.AsSpan(4), report?.Dirty is null ? 0 : 1);
+        json.CopyTo(text, HeaderBytes);
+        return text;
+    }
+
+    private static ReadOnlySpan<byte> TextOf(ReadOnlySpan<byte> text)
+    {
+        int length = BinaryPrimitives.ReadInt32LittleEndian(text);
+        return length >= 0 && length <= text.Length - HeaderBytes
+            ? text.Slice(HeaderBytes, length)
+            : throw new JsonException($"invalid length {length}");
+    }
+
+    private static long Padded(long bytes) => (bytes + GrainBytes - 1) / GrainBytes * GrainBytes;
+
+    private static void Require(BlockStatus status, string what)
+    {
+        if (status != BlockStatus.Ok)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"{what} failed with {status}. See the secondary's log");
+        }
+    }
+}

@@ -1,0 +1,176 @@
+using Colo.Blocks;
+using Colo.Nbd.Client;
+using Colo.Nbd.Wire;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// A primary's NBD connection to its secondary. It never reconnects by itself, because only the record says whether a secondary that was
+/// disconnected is still in sync.
+/// </summary>
+public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnection
+{
+    private const string GenerationPrefix = "generation ";
+
+    private readonly NbdClientDevice device;
+    private readonly QmpSecondary? qmp;
+    private readonly Func<string, CancellationToken, Task<NbdClientDevice>>? connectWithSuffix;
+    private readonly TaskCompletionSource<string> lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private string? checkpointFailure;
+    private LineageReport? lineage;
+
+    private NbdReplicationLink(
+        NbdClientDevice device, string peerNode, QmpSecondary? qmp,
+        Func<string, CancellationToken, Task<NbdClientDevice>>? connectWithSuffix)
+        : base(device)
+    {
+        (this.device, PeerNode, this.qmp, this.connectWithSuffix) = (device, peerNode, qmp, connectWithSuffix);
+        device.StateChanged += (_, change) => Watch(change.To);
+        Watch(device.State);
+    }
+
+    public string PeerNode { get; }
+
+    public string PeerGeneration =>
+        device.Export.Description is { } text && text.StartsWith(GenerationPrefix, StringComparison.Ordinal)
+            ? text[GenerationPrefix.Length..]
+            : "";
+
+    public bool CarriesCheckpoints => device.SupportsCheckpoint;
+
+    public void Push() => device.Push();
+
+    public Task<string> Lost => lost.Task;
+
+    public string? CheckpointFailure => checkpointFailure;
+
+    public IReadOnlyList<long> Latencies => device.ChangeLatencies;
+
+    public static string DescribeGeneration(string generation) => GenerationPrefix + generation;
+
+    /// <summary>
+    /// Connects, or throws <see cref="SecondaryConnectionException"/>. Checkpoints use QMP if it is given, otherwise NBD.
+    /// </summary>
+    internal static async Task<NbdReplicationLink> ConnectAsync(
+        PeerSpec peer, string uid, long term, Func<string, NbdClientOptions> optionsFor, QmpSecondary? qmp, CancellationToken token)
+    {
+        bool isAgent = peer.ExportName.Length == 0 && peer.QmpAddress.Length == 0;
+        string export = peer.ExportName.Length > 0 ? peer.ExportName : ReplicationExports.NameOf(uid, term);
+        try
+        {
+            return new(
+                await NbdClient.ConnectAsync(optionsFor(export), token),
+                peer.Node,
+                qmp,
+                isAgent ? (suffix, limit) => NbdClient.ConnectAsync(optionsFor(export + suffix), limit) : null);
+        }
+        catch (NbdClientException e)
+        {
+            throw new SecondaryConnectionException(
+                e.Kind switch
+                {
+                    NbdClientErrorKind.Unreachable or NbdClientErrorKind.Timeout => SecondaryConnectionError.Unreachable,
+                    NbdClientErrorKind.Tls => SecondaryConnectionError.Tls,
+                    _ => SecondaryConnectionError.Rejected,
+                },
+                e.Message,
+                e);
+        }
+    }
+
+    public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>
+        qmp is null ? device.CheckpointAsync(epoch) : CheckpointByQmpAsync();
+
+    public async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
+    {
+        if (connectWithSuffix is null || lineage is not null)
+        {
+            return lineage;
+        }
+
+        try
+        {
+            await using NbdClientDevice export = await connectWithSuffix(LineageExport.NameOf(""), token);
+            return lineage = await LineageExport.ReadReportAsync(export, LengthBytes);
+        }
+        catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
+        {
+            // An older agent.
+            return null;
+        }
+        catch (NbdClientException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"the lineage of {PeerNode} cannot be read: {e.Message}", inner: e);
+        }
+    }
+
+    public async ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
+    {
+        try
+        {
+            await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
+            await LineageExport.AnnounceAsync(export, announcement);
+        }
+        catch (NbdClientException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"cannot announce the lineage to {PeerNode}: {e.Message}", inner: e);
+        }
+    }
+
+    public async ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token)
+    {
+        try
+        {
+            return connectWithSuffix is null ? null : await connectWithSuffix(ReplicationExports.ChecksumsOf(""), token);
+        }
+        catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
+        {
+            // An older agent.
+            return null;
+        }
+        catch (NbdClientException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"cannot open the checksums of {PeerNode}: {e.Message}", inner: e);
+        }
+    }
+
+    private async ValueTask<BlockStatus> CheckpointByQmpAsync()
+    {
+        try
+        {
+            await qmp!.CheckpointAsync(CancellationToken.None);
+            checkpointFailure = null;
+            return BlockStatus.Ok;
+        }
+        catch (IOException e)
+        {
+            checkpointFailure = e.Message;
+            return BlockStatus.IoError;
+        }
+    }
+
+    private void Watch(NbdClientState state)
+    {
+        if (state is NbdClientState.Failed or NbdClientState.Closed)
+        {
+            lost.TrySetResult(device.LastError?.Message ?? $"the connection is {state}");
+        }
+    }
+
+    internal static NbdEndpoint EndpointOf(PeerSpec peer, string export, bool tls)
+    {
+        const string unix = "unix:";
+        if (peer.ReplicationAddress.StartsWith(unix, StringComparison.Ordinal))
+        {
+            return NbdEndpoint.Unix(peer.ReplicationAddress[unix.Length..], export, tls);
+        }
+
+        int colon = peer.ReplicationAddress.LastIndexOf(':');
+        return NbdEndpoint.Tcp(
+            peer.ReplicationAddress[..colon].Trim('[', ']'),
+            int.Parse(peer.ReplicationAddress.AsSpan(colon + 1), System.Globalization.CultureInfo.InvariantCulture),
+            export,
+            tls);
+    }
+}

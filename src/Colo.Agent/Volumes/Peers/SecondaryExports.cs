@@ -1,0 +1,65 @@
+using Colo.Blocks;
+using Colo.Nbd.Server;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>A secondary as NBD exports.</summary>
+/// <param name="Target">Receives the primary's writes. Its name is uid@term.</param>
+/// <param name="Plain">The same disk under the plain name, if there is one.</param>
+/// <param name="Lineage">See <see cref="LineageExport"/>.</param>
+public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExport? Lineage) : ISecondaryExports
+{
+    public string Name => Target.Name;
+
+    /// <summary>Checksums of the secondary disk, which the primary reads during a verify.</summary>
+    public NbdExport? Checksums { get; init; }
+
+    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums }.OfType<NbdExport>();
+
+    public static SecondaryExports Of(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
+    {
+        ReplicaSpec spec = secondary.State.Spec;
+        string name = ReplicationExports.NameOf(spec.Uid, spec.Term);
+        ExclusiveAccess access = new();
+        return new(
+            Target(name),
+            spec.PlainExportName.Length > 0 ? Target(spec.PlainExportName) : null,
+            new NbdExport(LineageExport.NameOf(name), new LineageExport(secondary.Replica, spec.SizeBytes, secondary.AnnouncementRefused))
+            {
+                Access = access,
+                TakesOver = false,
+            })
+        {
+            Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), new ChecksumDevice(secondary.Disk))
+            {
+                Access = access,
+                TakesOver = false,
+            },
+        };
+
+        NbdExport Target(string name)
+        {
+            ReplicationTarget target = secondary.Replica.OpenTarget(new(spec.Term));
+            return new NbdExport(name, expose?.Invoke(target) ?? target)
+            {
+                Description = NbdReplicationLink.DescribeGeneration(secondary.State.Generation),
+                Access = access,
+                Checkpoint = _ => target.CheckpointAsync(),
+                Connected = _ => secondary.Connected(),
+                Disconnected = _ => secondary.Disconnected(),
+            };
+        }
+    }
+
+    public Task DisconnectAsync() => Task.WhenAll(All.Select(export => export.DisconnectAllAsync()));
+
+    public async Task CloseAsync()
+    {
+        foreach (NbdExport export in All)
+        {
+            await export.CloseAsync();
+            await export.Device.DisposeAsync();
+        }
+    }
+}

@@ -1,0 +1,104 @@
+using Colo.Blocks;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.Replication;
+
+/// <summary>The files of one replica: disk, state, lineage and buffers.</summary>
+public interface IReplicaFiles
+{
+    /// <summary>Path of the disk, for messages and the status.</summary>
+    string Disk { get; }
+
+    /// <summary>Path of the state, for messages.</summary>
+    string State { get; }
+
+    string GuestSocket { get; }
+
+    string VmViewSocket { get; }
+
+    bool HasDisk { get; }
+
+    IReplicaStateFile OpenState();
+
+    /// <summary>Creates the directory of a new replica.</summary>
+    void Create();
+
+    /// <summary>Creates an empty disk. Replaces one whose creation was interrupted.</summary>
+    /// <returns>Its identity (<see cref="StoredReplica.DiskIdentity"/>).</returns>
+    string CreateDisk(long sizeBytes);
+
+    /// <summary>Opens and locks the disk.</summary>
+    /// <exception cref="VolumeFaultException">The disk's size differs from the spec.</exception>
+    ILocalDisk OpenDisk(ReplicaSpec spec);
+
+    /// <summary>
+    /// Returns the ID of the disk's page cache, for <see cref="StoredReplica.BootId"/>. It changes if cached writes may have been lost:
+    /// after a reboot, or if the pool was unmounted under an open replica. Call it once, before opening the disk.
+    /// </summary>
+    string CacheLife(StoredReplica last);
+
+    /// <exception cref="VolumeFaultException">The disk was replaced or modified, and no user has accepted it.</exception>
+    Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log);
+
+    /// <summary>Writes a few bytes, durably.</summary>
+    /// <exception cref="VolumeFaultException">The write failed or timed out.</exception>
+    Task RequireWritableAsync(CancellationToken token) => Task.CompletedTask;
+
+    /// <summary>Throws unless a user has accepted files that look like an old copy.</summary>
+    Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log);
+
+    /// <summary>Returns the state to store after a clean close.</summary>
+    StoredReplica Closed(StoredReplica state);
+
+    ICheckpointBuffers Buffers(ReplicaSpec spec);
+
+    Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes);
+
+    /// <summary>Moves the files of a closed replica away, so that a new one can be created. They are kept for a while.</summary>
+    /// <returns>Their new directory.</returns>
+    string SetAside();
+
+    /// <summary>Deletes all files of a closed replica.</summary>
+    void Delete();
+}
+
+/// <summary>Stores a replica's state. A hung disk does not block a thread of the thread pool.</summary>
+public interface IReplicaStateFile
+{
+    /// <exception cref="VolumeFaultException">The file is damaged or is an old copy.</exception>
+    /// <returns>Null if there is no file.</returns>
+    Task<StoredReplica?> ReadAsync();
+
+    /// <summary>Writes the first state of a new replica.</summary>
+    Task BeginAsync(StoredReplica first);
+
+    /// <summary>Durable when it returns.</summary>
+    Task WriteAsync(StoredReplica state);
+}
+
+/// <summary>The buffers of a secondary, and the record that says which pair is in use.</summary>
+public interface ICheckpointBuffers : IEpochStore
+{
+    EpochRecord Read();
+
+    /// <summary>Deletes all buffers and their record. None may be open.</summary>
+    void Clear();
+}
+
+public interface IReplicaLineageFiles : ILineageStore, IAsyncDisposable
+{
+    /// <summary>True if the bitmap is missing although there is a lineage record. The changed blocks are then unknown.</summary>
+    bool HasLostMap { get; }
+
+    /// <summary>As <see cref="ILocalDisk.FlushFailure"/>.</summary>
+    BlockStatus FlushFailure { get; }
+
+    /// <summary>The number of damaged sectors in the bitmap. Their blocks count as changed.</summary>
+    int DamagedSectors { get; }
+
+    /// <summary>Describes the file that was replaced by an old copy. Null if there is none.</summary>
+    Task<string?> FindOldCopyAsync(long knownWrites);
+
+    /// <summary>Waits until the rollback guard covers everything written so far.</summary>
+    Task FlushRollbackGuardAsync();
+}

@@ -1,0 +1,70 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// The replica's own check before it deletes data. It rejects, for example, a paused leader that calls with an old revision of the record.
+/// </summary>
+internal static class DeletionCheck
+{
+    /// <returns>The record; null if the volume is being deleted, or the control plane is of an older version.</returns>
+    /// <exception cref="VolumeFaultException">The replica must not be deleted.</exception>
+    public static async Task<VolumeRecord?> RequireAsync(
+        DeleteRequest request,
+        GuardedRecordStore records,
+        ReplicaMetadata metadata,
+        PrimaryRole? primary,
+        string node,
+        CancellationToken token)
+    {
+        if (request.VolumeDeleted || metadata.Known is null)
+        {
+            return null;
+        }
+
+        string uid = request.Volume.Uid;
+        if (request.RecordRevision == 0)
+        {
+            // An older control plane does not say why it deletes. The volume itself may be deleted, so only a connected guest is protected.
+            Require(primary is not { IsFenced: false, GuestConnections: > 0 }, $"volume {uid} serves a guest on node {node}");
+            return null;
+        }
+
+        Require(primary is not { IsFenced: false }, $"node {node} serves volume {uid}. A primary is only deleted with its volume");
+        VolumeRecord record = await ReadAsync(records, uid, token);
+        StoredReplica known = metadata.Current;
+        Require(
+            request.RecordId.Length == 0 || known.RecordId.Length == 0 || request.RecordId == known.RecordId,
+            $"volume {uid}: the call is about record {request.RecordId}, the replica belongs to record {known.RecordId}");
+        Require(
+            request.RecordRevision >= record.Revision && request.RecordRevision >= known.RecordRevision,
+            $"volume {uid}: the call is based on revision {request.RecordRevision} of the record, "
+                + $"which has revision {Math.Max(record.Revision, known.RecordRevision)} now");
+        Require(
+            record.Primary != node && (record.Secondary != node || record.SecondaryState != SecondaryState.InSync),
+            $"volume {uid}: the record says that node {node} holds every write");
+        return record;
+    }
+
+    private static async Task<VolumeRecord> ReadAsync(GuardedRecordStore records, string uid, CancellationToken token)
+    {
+        try
+        {
+            return await records.ReadAsync(token)
+                ?? throw new VolumeFaultException(
+                    VolumeFaultKind.Unavailable, $"there is no record of volume {uid} at {records.Location}: its replica stays");
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"the record cannot be read, so the replica stays: {e.Message}", e);
+        }
+    }
+
+    private static void Require(bool agrees, string reason)
+    {
+        if (!agrees)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"not deleted: {reason}");
+        }
+    }
+}

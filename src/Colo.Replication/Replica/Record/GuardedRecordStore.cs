@@ -1,0 +1,88 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Protects a replica from a wrong record. The replica stores the record's ID and the highest revision that it has seen. A lower revision
+/// (a restored old copy) or another ID throws <see cref="InvalidDataException"/>, so the replica waits until the operator has repaired the
+/// record.
+/// </summary>
+public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetadata metadata) : IVolumeRecordStore
+{
+    public string Location => records.Location;
+
+    public async Task<VolumeRecord?> ReadAsync(CancellationToken token) =>
+        await records.ReadAsync(token) is { } record ? await CheckedAsync(record) : null;
+
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => records.TryCreateAsync(first, token);
+
+    public async Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
+    {
+        if (next.Initialized && !expected.Initialized && metadata.Known is { MayHoldData: false })
+        {
+            // Store this first, because the reply may be lost. A replica that may hold data is not deleted if its creation fails.
+            await metadata.UpdateAsync(known => known with { MayHoldData = true });
+        }
+
+        if (next.SecondaryState == SecondaryState.Stale && expected.SecondaryState != SecondaryState.Stale)
+        {
+            // A primary may mark its secondary as stale only if its own disk is writable. While this disk hangs or fails, the record stays
+            // unchanged, so that the secondary can take over.
+            if (!await metadata.TryUpdateAsync(known => known, always: true))
+            {
+                return await ReadAsync(token) is { } latest && latest != expected
+                    ? new RecordChange(Done: false, latest)
+                    : throw new IOException("this node's disk is not writable, so the other copy stays in sync");
+            }
+        }
+
+        RecordChange change = await records.TryReplaceAsync(expected, next, token);
+        if (change.Done && metadata.Known is { IsVouchedFor: true })
+        {
+            await metadata.UpdateAsync(known => known with { IsVouchedFor = false });
+        }
+
+        return change.Current is { } current ? change with { Current = await CheckedAsync(current) } : change;
+    }
+
+    public Task DeleteAsync(CancellationToken token) => records.DeleteAsync(token);
+
+    /// <summary>Stores the record's ID and revision. Does nothing before the replica exists.</summary>
+    public async Task StoreRevisionAsync(VolumeRecord? record)
+    {
+        if (record is null || metadata.Known is not { } known
+            || (known.RecordRevision >= record.Revision && known.RecordId == IdOf(known, record)))
+        {
+            return;
+        }
+
+        // A full or hung pool does not make the record invalid. The next read tries again.
+        _ = await metadata.TryUpdateAsync(
+            k => k with { RecordId = IdOf(k, record), RecordRevision = Math.Max(k.RecordRevision, record.Revision) });
+    }
+
+    /// <summary>An older version writes a record file without the ID.</summary>
+    private static string IdOf(StoredReplica known, VolumeRecord record) => record.RecordId.Length > 0 ? record.RecordId : known.RecordId;
+
+    private async Task<VolumeRecord> CheckedAsync(VolumeRecord record)
+    {
+        if (metadata.Known is { } known)
+        {
+            if (known.RecordId != IdOf(known, record) && known.RecordId.Length > 0)
+            {
+                throw new InvalidDataException(
+                    $"{Location} holds record {record.RecordId}; this replica belongs to record {known.RecordId}");
+            }
+
+            if (record.Revision < known.RecordRevision)
+            {
+                throw new InvalidDataException(
+                    $"{Location} holds revision {record.Revision} of the record; this node has seen revision {known.RecordRevision}: "
+                        + "an old copy was restored");
+            }
+        }
+
+        await StoreRevisionAsync(record);
+        return record;
+    }
+}

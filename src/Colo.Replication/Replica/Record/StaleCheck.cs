@@ -1,0 +1,61 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// Reads from the record whether a secondary that lost its primary has missed writes. If so, new writes must not be mixed with its buffers,
+/// which describe an older checkpoint. If the record cannot be read, the copy is kept.
+/// </summary>
+internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadata metadata)
+{
+    /// <summary>A primary waits in its handshake for this answer, up to three times.</summary>
+    private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+
+    /// <summary>False if the record names this node as primary, because that failover is about to promote this copy.</summary>
+    public async Task<bool> IsStaleAsync(CancellationToken token)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        string node = environment.NodeName;
+        using CancellationTokenSource timeout = new(ReadTimeout, environment.Time);
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
+        try
+        {
+            return await new GuardedRecordStore(environment.RecordsOf(spec), metadata).ReadAsync(limit.Token) is { } record
+                && record.Primary != node
+                && (record.Term != spec.Term || record.Secondary != node || record.SecondaryState != SecondaryState.InSync);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException
+            || (e is OperationCanceledException && !token.IsCancellationRequested))
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Polls with backoff. Returns true when the copy is stale, and false when the wait is over or cancelled.</summary>
+    public async Task<bool> WaitAsync(Func<CancellationToken, ValueTask<bool>> isStale, Func<bool> isOver, CancellationToken token)
+    {
+        try
+        {
+            TimeSpan pause = environment.Limits.RetryInterval;
+            do
+            {
+                if (await isStale(token))
+                {
+                    return true;
+                }
+
+                // Back off, so that a node failure does not load the API server. This delays nothing, because Start checks again.
+                await Task.Delay(pause, environment.Time, token);
+                pause = pause + pause < LongestPause ? pause + pause : LongestPause;
+            }
+            while (!isOver());
+        }
+        catch (OperationCanceledException)
+        {
+            // The replica is closing.
+        }
+
+        return false;
+    }
+}

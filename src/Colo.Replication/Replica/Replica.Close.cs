@@ -1,0 +1,147 @@
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.Replication;
+
+// How a replica goes out of service.
+public sealed partial class Replica
+{
+    /// <summary>Closes the replica and keeps its files. It stays closed until the next Prepare.</summary>
+    public Task ReleaseAsync(long term, CancellationToken token) => SerialAsync(
+        async () =>
+        {
+            RequireTerm(term, mayRaise: true);
+            await CloseLockedAsync("released", Drain);
+            if (metadata.Known is not null)
+            {
+                await metadata.UpdateAsync(known => known with { Released = true, HighestTerm = Math.Max(known.HighestTerm, term) });
+            }
+
+            ClearFault();
+        },
+        token);
+
+    public Task DeleteAsync(DeleteRequest request, CancellationToken token) => SerialAsync(
+        async () =>
+        {
+            bool isReadable = await IsReadableAsync();
+            RequireTerm(request.Volume.Term, mayRaise: true);
+            if (!isReadable && !request.VolumeDeleted)
+            {
+                // The term and the record are unknown. The call may be outdated, and this may be the only good copy.
+                await SetAsideAsync("its state cannot be read, and the volume is not deleted");
+                return;
+            }
+
+            if (metadata.Known is { } known)
+            {
+                VolumeRecord? record = await DeletionCheck.RequireAsync(
+                    request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
+
+                // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
+                string? reason = record is null ? null
+                    : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
+                    : lineage is { Record.ServedAlone: true }
+                        ? "it served alone, and may be the only copy that has some acknowledged writes"
+                    : fault;
+                if (reason is not null)
+                {
+                    await SetAsideAsync(reason);
+                    return;
+                }
+            }
+
+            await CloseLockedAsync("deleted", TimeSpan.Zero);
+            DeleteFiles();
+            ClearFault();
+            log.Deleted(uid);
+        },
+        token);
+
+    /// <summary>Drains, flushes and closes the replica when the agent shuts down.</summary>
+    public async Task CloseAsync(string why, TimeSpan drain)
+    {
+        await SerialAsync(() => CloseLockedAsync(why, drain));
+        await background;
+    }
+
+    /// <summary>Closes the open role. The state is marked as clean only if the role drained and flushed.</summary>
+    private async Task CloseLockedAsync(string why, TimeSpan drain)
+    {
+        PrimaryRole? closed = primary;
+        bool? clean = closed is not null ? await closed.CloseAsync(drain)
+            : secondary is { } target ? await target.CloseAsync(drain)
+            : null;
+        lostWrites |= LostFlush is not null;
+        bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
+        (primary, secondary) = (null, null);
+        await CloseLineageAsync(clean == true);
+        if (clean is { } isClean && metadata.Known is { } known)
+        {
+            try
+            {
+                await metadata.UpdateAsync(s =>
+                    (isClean ? files.Closed(s) : s with { Clean = false, Generation = lostWrites ? environment.NewLife() : s.Generation })
+                    with { MayMissWrites = mayMissWrites });
+            }
+            catch (StateFileException e)
+            {
+                // The replica is closed anyway. The next open finds either this state or an unclean one.
+                log.CloseNotStored(uid, e.Message);
+            }
+
+            log.Closed(uid, known.Spec.Term, why);
+        }
+    }
+
+    /// <summary>Call this after closing the role, which writes to the lineage.</summary>
+    private async Task CloseLineageAsync(bool isClean)
+    {
+        if (lineageFiles is not { } store)
+        {
+            return;
+        }
+
+        try
+        {
+            await (isClean ? lineage!.CloseCleanAsync() : ValueTask.CompletedTask);
+        }
+        catch (IOException)
+        {
+            // The extents stay in the activity log, so the next process compares them.
+        }
+
+        (lineageFiles, lineage) = (null, null);
+        await store.DisposeAsync();
+    }
+
+    /// <summary>False if there is a disk whose state file is missing or damaged.</summary>
+    private async Task<bool> IsReadableAsync()
+    {
+        try
+        {
+            return (await metadata.GetOrLoadAsync()) is not null || !files.HasDisk;
+        }
+        catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.Damaged)
+        {
+            return false;
+        }
+    }
+
+    private async Task SetAsideAsync(string reason)
+    {
+        await CloseLockedAsync("set aside", TimeSpan.Zero);
+        string kept = files.SetAside();
+        metadata.Forget();
+        ClearFault();
+        log.SetAside(uid, reason, kept);
+    }
+
+    /// <summary>The replica must be closed.</summary>
+    private void DeleteFiles()
+    {
+        replaced = null;
+        files.Delete();
+        metadata.Forget();
+    }
+}

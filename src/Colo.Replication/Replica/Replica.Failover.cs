@@ -1,0 +1,161 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// A failover: the control plane calls CheckPromotion, changes the record, then calls Stop with failover, which promotes.
+public sealed partial class Replica
+{
+    /// <summary>
+    /// Throws unless this replica could serve as primary now. Stores whether the user accepts data loss for this term. Runs without the
+    /// gate, so that a call that waits for a peer cannot delay a failover.
+    /// </summary>
+    public async Task CheckPromotionAsync(long term, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
+    {
+        if ((await metadata.GetOrLoadAsync()) is null)
+        {
+            throw NoReplica();
+        }
+
+        RequireTerm(term, mayRaise: true);
+        string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss) ?? (acceptDataLoss ? null : await OlderCopyRefusalAsync(token));
+        if (refusal is not null)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
+        }
+
+        await files.RequireWritableAsync(token);
+        await RequireFlushedAsync(token);
+
+        // The last check before the record changes wins, because an earlier forced failover to this term may have been abandoned. The state
+        // is always written, because the promotion will have to write it. If that fails, the record must not name this node, so that the
+        // former primary can serve again.
+        await metadata.UpdateAsync(
+            s => term > s.Spec.Term && acceptDataLoss != (s.ForcedTerm == term) ? s with { ForcedTerm = acceptDataLoss ? term : 0 } : s,
+            always: true);
+    }
+
+    /// <summary>Makes the open secondary the primary. The record must already name this node.</summary>
+    /// <param name="term">The new term.</param>
+    /// <param name="requested">The recovery point. Unspecified selects the one from Prepare.</param>
+    /// <param name="waitForSecondary">True in a switchover: the former primary will be attached in a moment.</param>
+    private async Task PromoteAsync(long term, RecoveryPoint requested, bool waitForSecondary)
+    {
+        StoredReplica before = metadata.Current;
+        if (term == before.Spec.Term)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"promotion needs a term above {term}, and the record must show that term");
+        }
+
+        ReplicaSpec spec = before.Spec with
+        {
+            Term = term,
+            Role = Role.Primary,
+            Peer = null,
+            PlainExportName = "",
+            RecoveryPoint = requested == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested,
+        };
+        VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
+        if ((OlderCopyRefusal(record!) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+        {
+            // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
+            // still be resynced.
+            SetFault(refusal);
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
+        }
+
+        long start = environment.Time.GetTimestamp();
+        await metadata.UpdateAsync(s => s with { Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false });
+        try
+        {
+            PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
+            secondary = null;
+            primary = await OpenPrimaryAsync(storage, lineage!, mayHaveInFlight: true, waitForSecondary);
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            SetFault($"promotion failed: {e.Message}");
+            await CloseLockedAsync("promotion failed", TimeSpan.Zero);
+            throw new VolumeFaultException(VolumeFaultKind.Failed, $"promotion failed: {e.Message}", e);
+        }
+
+        TimeSpan took = environment.Time.GetElapsedTime(start);
+        primary.PromotedIn(took);
+        log.Promoted(uid, term, spec.RecoveryPoint, took.TotalMilliseconds);
+    }
+
+    /// <summary>
+    /// Returns why the replica cannot serve as primary now, or null. A former primary can, because it holds every write that it
+    /// acknowledged. That is also true after it was released for a switchover.
+    /// </summary>
+    private string? PromotionRefusal(RecoveryPoint recoveryPoint, bool acceptDataLoss) =>
+        fault ?? LostFlush
+        ?? (MayMissWrites && !acceptDataLoss ? PrimaryReplica.MissesWrites
+            : IsOpen ? secondary?.PromotionRefusal(recoveryPoint)
+            : metadata.Known is { NeedsBuffers: true } ? "its failover to the last checkpoint is not complete"
+            : replaced is not null || metadata.Known is { Released: true, Spec.Role: Role.Primary } ? null
+            : "the replica is closed");
+
+    private bool MayMissWrites =>
+        !IsOpen ? metadata.Known is { MayMissWrites: true }
+        : lineage is { Record.MayMissWrites: true }
+            && (secondary is null || environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout);
+
+    private async Task<string?> OlderCopyRefusalAsync(CancellationToken token)
+    {
+        VolumeRecord? record = await RecordCheck.ReadAsync(RecordsOf(metadata.Current.Spec), token);
+        return record is null ? null : OlderCopyRefusal(record);
+    }
+
+    /// <summary>Returns a reason if this copy is older than the content that the record names, unless a user accepted it.</summary>
+    private string? OlderCopyRefusal(VolumeRecord record) =>
+        lineage is { Record: var own } && !own.Knows(record.Content) && metadata.Known is not { IsVouchedFor: true }
+            ? PrimaryReplica.OlderCopy
+            : null;
+
+    /// <summary>Flushes the disk. Linux may not have tried to write the cached data yet, so only a flush shows that it is safe.</summary>
+    /// <exception cref="VolumeFaultException">The flush failed or timed out.</exception>
+    private async Task RequireFlushedAsync(CancellationToken token)
+    {
+        TimeSpan limit = environment.Limits.DrainTimeout;
+        ValueTask<BlockStatus> flush = primary?.FlushDiskAsync() ?? secondary?.FlushDiskAsync()
+
+            // A former primary was flushed when it was released.
+            ?? new(lostWrites ? BlockStatus.IoError : BlockStatus.Ok);
+        BlockStatus status;
+        try
+        {
+            status = await flush.AsTask().WaitAsync(limit, environment.Time, token);
+        }
+        catch (TimeoutException e)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"{files.Disk}: a flush timed out after {limit.TotalSeconds} s", e);
+        }
+
+        if (status != BlockStatus.Ok)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, LostFlush ?? $"{files.Disk}: a flush failed ({status})");
+        }
+    }
+
+    /// <summary>Called on any thread when another node has become the primary.</summary>
+    private void OnReplaced(PrimaryRole which) => background = Task.Run(() => SerialAsync(async () =>
+    {
+        if (ReferenceEquals(primary, which))
+        {
+            await RetireAsync();
+        }
+    }));
+
+    /// <summary>
+    /// Closes a replaced primary, so that its pool can be unmounted while the agent runs. The status still reports its content.
+    /// </summary>
+    private async Task RetireAsync()
+    {
+        ReplicaLineage? last = lineage;
+        replaced = primary!.ServeReason;
+        await CloseLockedAsync("another node is primary", TimeSpan.Zero);
+        lineage = last;
+    }
+}

@@ -1,0 +1,141 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// Checks the files and opens them in the stored role.
+public sealed partial class Replica
+{
+    /// <summary>Checks the files and opens the replica in its stored role.</summary>
+    private async Task OpenAsync(string how, bool takesOver = false)
+    {
+        replaced = null;
+        await CreateDiskIfNewAsync();
+        await files.RequireSameDiskAsync(metadata, log);
+        StoredReplica before = metadata.Current;
+        string boot = files.CacheLife(before);
+        bool lostCache = !before.Clean && before.BootId != boot;
+        if (lostCache)
+        {
+            log.LostCache(uid, before.Spec.Term);
+        }
+
+        // From here on, a crash of the agent may leave writes on one copy only. A crash of the node may lose acknowledged writes.
+        await metadata.UpdateAsync(s => s with
+        {
+            Clean = false,
+            BootId = boot,
+            Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
+        });
+        lostWrites = false;
+        ReplicaLineage opened = await OpenLineageAsync();
+        openedAt = environment.Time.GetTimestamp();
+        if (before.IsMixture)
+        {
+            await opened.ResetAsync();
+            await metadata.UpdateAsync(s => s with { IsMixture = false, LineageWrites = opened.Record.Writes });
+        }
+
+        if (before.Spec.Role == Role.Secondary)
+        {
+            await opened.CheckLifeAsync();
+            secondary = await SecondaryRole.OpenAsync(environment, metadata, files, opened, OnStale, () => LostFlush is not null);
+        }
+        else
+        {
+            PrimaryStorage storage = before.Promoting
+                ? await SecondaryRole.ResumePromotionAsync(environment, metadata, files, opened)
+                : PrimaryStorage.Disk(files.OpenDisk(before.Spec));
+            if (takesOver && !before.Promoting)
+            {
+                // A former primary. It has no checkpoint to go back to.
+                await environment.PromotedAsync(before.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite }, storage.Device);
+            }
+
+            primary = await OpenPrimaryAsync(storage, opened, mayHaveInFlight: !before.Clean, waitForSecondary: !before.Promoting);
+        }
+
+        log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
+    }
+
+    /// <summary>Like <see cref="OpenAsync"/>, but a failure also becomes the replica's fault.</summary>
+    /// <param name="how">The reason, for the log.</param>
+    /// <param name="first">Runs before the open. Its failure is handled in the same way.</param>
+    /// <param name="takesOver">True if a former primary becomes the primary of a new term.</param>
+    private async Task OpenOrFaultAsync(string how, Func<Task>? first = null, bool takesOver = false)
+    {
+        try
+        {
+            await (first?.Invoke() ?? Task.CompletedTask);
+            await OpenAsync(how, takesOver);
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            SetFault(e.Message);
+            throw FaultMapping.ToFault(e);
+        }
+    }
+
+    private async Task CreateDiskIfNewAsync()
+    {
+        if (metadata.Current is { DiskCreated: false } known)
+        {
+            string identity = files.CreateDisk(known.Spec.SizeBytes);
+            await metadata.UpdateAsync(s => s with { DiskCreated = true, DiskIdentity = identity });
+        }
+    }
+
+    /// <summary>
+    /// If the state lacks LineageWrites, an older agent has written without updating the lineage. The lineage is then reset.
+    /// </summary>
+    private async Task<ReplicaLineage> OpenLineageAsync()
+    {
+        await CloseLineageAsync(isClean: false);
+        StoredReplica known = metadata.Current;
+        IReplicaLineageFiles store = await files.OpenLineageAsync(known.Spec.SizeBytes);
+        try
+        {
+            string? oldCopy = known.LineageWrites is { } writes ? await store.FindOldCopyAsync(writes) : null;
+            if (oldCopy is not null)
+            {
+                await files.RequireAcceptedAsync($"{oldCopy}: an old copy was restored, perhaps of the disk as well", metadata, log);
+                known = metadata.Current;
+            }
+
+            ReplicaLineage opened =
+                await ReplicaLineage.OpenAsync(store, known.Spec.SizeBytes, known.Generation, environment.NewGeneration);
+            if (store.DamagedSectors > 0)
+            {
+                log.MapDamaged(uid, store.DamagedSectors);
+            }
+
+            if (oldCopy is not null || (opened.Record.Writes > 0 && (store.HasLostMap || known.LineageWrites is null)))
+            {
+                await opened.ForgetAsync();
+                await store.FlushRollbackGuardAsync();
+            }
+
+            await metadata.UpdateAsync(s => s with { LineageWrites = opened.Record.Writes });
+            (lineageFiles, lineage) = (store, opened);
+            return opened;
+        }
+        catch
+        {
+            await store.DisposeAsync();
+            throw;
+        }
+    }
+
+    private async Task<PrimaryRole> OpenPrimaryAsync(
+        PrimaryStorage storage, ReplicaLineage from, bool mayHaveInFlight, bool waitForSecondary)
+    {
+        try
+        {
+            return await PrimaryRole.OpenAsync(environment, metadata, files, storage, from, mayHaveInFlight, waitForSecondary, OnReplaced);
+        }
+        catch
+        {
+            await storage.DisposeAsync();
+            throw;
+        }
+    }
+}

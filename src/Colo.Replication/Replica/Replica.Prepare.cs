@@ -1,0 +1,232 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// How a replica comes into service: by Prepare, or by adoption after a restart.
+public sealed partial class Replica
+{
+    /// <summary>Creates the replica, or opens it with the role and term of the spec. Idempotent.</summary>
+    /// <returns>True if the replica was created.</returns>
+    public async Task<bool> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
+    {
+        bool created = false;
+        await SerialAsync(
+            async () =>
+            {
+                try
+                {
+                    await PrepareOnceAsync();
+                }
+                catch (VolumeFaultException e)
+                    when (e.Kind == VolumeFaultKind.Damaged && policy == CreatePolicy.Unspecified && spec.Role == Role.Secondary)
+                {
+                    if (!await MayReplaceAsync(spec, token))
+                    {
+                        throw;
+                    }
+
+                    await SetAsideAsync(e.Message);
+                    await PrepareOnceAsync();
+                }
+            },
+            token);
+        return created;
+
+        async Task PrepareOnceAsync()
+        {
+            _ = await metadata.GetOrLoadAsync();
+            RequireTerm(spec.Term, mayRaise: true);
+            GuardedRecordStore records = RecordsOf(spec);
+            VolumeRecord? record = await RecordCheck.RequireAsync(records, spec, environment.NodeName, token);
+            bool mustExist = spec.Role == Role.Primary && record is { RecordId.Length: > 0, Initialized: true };
+            created = await PrepareLockedAsync(spec, mustExist ? CreatePolicy.MustExist : policy);
+            await records.StoreRevisionAsync(record);
+        }
+    }
+
+    /// <summary>Opens the replica after a restart of the agent. A failure is not thrown. It becomes the replica's fault.</summary>
+    /// <param name="refusal">If not null, the replica is not opened and reports this fault.</param>
+    public Task AdoptAsync(string? refusal = null) => SerialAsync(() => AdoptLockedAsync(refusal));
+
+    private async Task<bool> PrepareLockedAsync(ReplicaSpec spec, CreatePolicy policy)
+    {
+        if (metadata.Known is not { } known)
+        {
+            if (policy == CreatePolicy.MustExist)
+            {
+                throw NoReplica();
+            }
+
+            await CreateAsync(spec);
+            return true;
+        }
+
+        RequireSame(known.Spec, spec, policy);
+        bool sameTerm = known.Spec.Term == spec.Term;
+        if (sameTerm && IsOpen && LostFlush is null)
+        {
+            // A repeated call. The peer's address or a setting may have changed.
+            await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
+            primary?.LimitResync(spec.ResyncBytesPerSecond);
+            secondary?.Apply(spec);
+            return false;
+        }
+
+        if (!sameTerm && spec.Role == Role.Primary && known.Spec.Role == Role.Secondary)
+        {
+            await OpenForPromotionAsync();
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"volume {uid} is a secondary here: Stop with failover promotes it");
+        }
+
+        // In a newer term another node serves the guest. Requests that wait here for a hung disk must not delay it.
+        await CloseLockedAsync($"prepared as {spec.Role} under term {spec.Term}", sameTerm ? Drain : environment.Limits.PeerTimeout);
+        ClearFault();
+        await OpenOrFaultAsync("prepared", () => StoreSpecAsync(spec, sameTerm), takesOver: !sameTerm && spec.Role == Role.Primary);
+        return false;
+    }
+
+    /// <summary>Creates and opens a new replica. After a failure its files are deleted, unless the record already refers to them.</summary>
+    private async Task CreateAsync(ReplicaSpec spec)
+    {
+        if (files.HasDisk)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Damaged,
+                $"{files.Disk} exists without {files.State} and is not overwritten. Move it away, or restore both files");
+        }
+
+        try
+        {
+            files.Create();
+            await metadata.BeginAsync(new()
+            {
+                Version = StoredReplica.CurrentVersion,
+                Spec = spec,
+                HighestTerm = spec.Term,
+                Generation = environment.NewLife(),
+                Clean = true,
+            });
+            await OpenAsync("created");
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            // No guest was served, so the caller may retry.
+            await CloseLockedAsync("creation failed", TimeSpan.Zero);
+            if (metadata.Known is { MayHoldData: true })
+            {
+                // The record may already be marked as initialized, which forbids a new disk. The next call opens this empty one.
+                SetFault(e.Message);
+            }
+            else
+            {
+                DeleteFiles();
+            }
+
+            throw FaultMapping.ToFault(e);
+        }
+    }
+
+    private void RequireSame(ReplicaSpec known, ReplicaSpec wanted, CreatePolicy policy)
+    {
+        string? difference =
+            policy == CreatePolicy.MustBeNew ? "a replica exists"
+            : known.SizeBytes != wanted.SizeBytes ? $"the replica has size_bytes {known.SizeBytes}, not {wanted.SizeBytes}"
+            : (known.Namespace, known.Name) != (wanted.Namespace, wanted.Name)
+                ? $"uid {uid} is {known.Namespace}/{known.Name}, not {wanted.Namespace}/{wanted.Name}"
+            : null;
+        if (difference is not null)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.AlreadyExists, $"volume {uid}: {difference}");
+        }
+
+        if (known.Term == wanted.Term && known.Role != wanted.Role)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"volume {uid} is {known.Role} in term {known.Term}: another role needs a higher term");
+        }
+    }
+
+    /// <summary>
+    /// Only a promotion makes a secondary the primary, because it checks the disk and the buffers. The control plane promotes a replica
+    /// once it sees it open. This one may still be closed, if its pool was mounted late.
+    /// </summary>
+    private async Task OpenForPromotionAsync()
+    {
+        ClearFault();
+        if (!IsOpen)
+        {
+            await OpenOrFaultAsync("to be promoted");
+        }
+    }
+
+    private async Task StoreSpecAsync(ReplicaSpec spec, bool sameTerm)
+    {
+        if (sameTerm)
+        {
+            await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec), Released = false });
+            return;
+        }
+
+        bool continuesPromotion = metadata.Current.NeedsBuffers && spec.Role == Role.Primary;
+        if (!continuesPromotion)
+        {
+            // The buffers of an older term are useless. The next resync brings the disk up to date.
+            files.Buffers(metadata.Current.Spec).Clear();
+        }
+
+        await metadata.UpdateAsync(s => s with
+        {
+            Spec = continuesPromotion ? MergeSpec(s, spec) : spec,
+            HighestTerm = spec.Term,
+            Started = false,
+            Stopped = false,
+            Promoting = continuesPromotion,
+            Released = false,
+            PeerGeneration = "",
+            IsMixture = s.IsMixture || (s.NeedsBuffers && !continuesPromotion),
+        });
+    }
+
+    /// <summary>Returns the new spec. Keeps the recovery point of a running promotion, and the peer if the call names none.</summary>
+    private static ReplicaSpec MergeSpec(StoredReplica known, ReplicaSpec spec) => spec with
+    {
+        Peer = spec.Peer ?? known.Spec.Peer,
+        RecoveryPoint = known.Promoting ? known.Spec.RecoveryPoint : spec.RecoveryPoint,
+    };
+
+    /// <summary>True if the record says that this copy is out of date. A copy that is in sync may be needed for a failover.</summary>
+    /// <exception cref="VolumeFaultException">The record does not allow this node to be a secondary in that term.</exception>
+    private async Task<bool> MayReplaceAsync(ReplicaSpec spec, CancellationToken token) =>
+        await RecordCheck.RequireAsync(environment.RecordsOf(spec), spec, environment.NodeName, token)
+            is { SecondaryState: not SecondaryState.InSync } record
+        && record.Secondary == environment.NodeName;
+
+    private async Task AdoptLockedAsync(string? refusal)
+    {
+        // The status shows this fault while the disk hangs.
+        fault = $"{files.Disk} has not answered since the agent started";
+        try
+        {
+            StoredReplica found = await metadata.LoadAsync()
+                ?? throw new VolumeFaultException(
+                    VolumeFaultKind.Damaged, $"{files.Disk} exists without {files.State}, so its content is unknown");
+            if (refusal is not null)
+            {
+                throw new VolumeFaultException(VolumeFaultKind.Damaged, refusal);
+            }
+
+            if (!found.Released)
+            {
+                await OpenAsync("adopted");
+            }
+
+            ClearFault();
+        }
+        catch (Exception e)
+        {
+            // No failure of one replica may keep the agent from opening the others.
+            SetFault(e.Message);
+        }
+    }
+}

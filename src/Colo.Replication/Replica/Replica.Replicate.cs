@@ -1,0 +1,164 @@
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// The calls on an open replica.
+public sealed partial class Replica
+{
+    public Task StartAsync(long term, PeerSpec? peer, ResyncMode resync, CancellationToken token) => SerialAsync(
+        async () =>
+        {
+            RequireTerm(term);
+            if (secondary is not null)
+            {
+                await StartSecondaryAsync(resync);
+            }
+            else
+            {
+                await AttachLockedAsync(peer, resync, token);
+            }
+        },
+        token);
+
+    public async Task AttachAsync(long term, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token)
+    {
+        await SerialAsync(
+            async () =>
+            {
+                RequireTerm(term);
+                await AttachLockedAsync(peer, resync, token);
+            },
+            token);
+        if (wait && primary is { } source)
+        {
+            await source.WhenInSyncAsync(token);
+        }
+    }
+
+    public async Task<CheckpointReply> CheckpointAsync(long term, CancellationToken token)
+    {
+        // Runs without the gate, because another call may hold it while it waits for the peer.
+        RequireTerm(term);
+        return primary is { } source ? await source.CheckpointAsync(token)
+            : secondary is { } target ? await target.CheckpointAsync()
+            : throw NotServing();
+    }
+
+    /// <summary>Runs without the gate, like a checkpoint.</summary>
+    public Task StartVerifyAsync(long term, string id, long bytesPerSecond)
+    {
+        RequireTerm(term);
+        return RequirePrimary().StartVerifyAsync(id, bytesPerSecond);
+    }
+
+    public Task DetachAsync(long term, CancellationToken token) => SerialAsync(
+        async () =>
+        {
+            RequireTerm(term);
+            await RequirePrimary().DetachAsync(token);
+            await metadata.UpdateAsync(known => known with { Started = false });
+        },
+        token);
+
+    /// <summary>Ends replication. With failover, a secondary is promoted and a primary continues without its secondary.</summary>
+    public Task StopAsync(
+        long term, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token) => SerialAsync(
+        async () =>
+        {
+            if (secondary is not null && failover)
+            {
+                RequireTerm(term, mayRaise: true);
+                await PromoteAsync(term, recoveryPoint, waitForSecondary);
+            }
+            else if (secondary is { } target)
+            {
+                RequireTerm(term);
+                await target.StopAsync();
+                await metadata.UpdateAsync(known => known with { Stopped = true });
+            }
+            else if (failover && recoveryPoint != RecoveryPoint.Unspecified)
+            {
+                // The caller retries a promotion whose reply was lost. A secondary that was attached since then stays attached.
+                RequireTerm(term);
+                RequirePrimary();
+            }
+            else
+            {
+                RequireTerm(term);
+                await RequirePrimary().StopAsync(failover, token);
+                await metadata.UpdateAsync(known => known with { Stopped = true });
+            }
+        },
+        token);
+
+    private async Task AttachLockedAsync(PeerSpec? peer, ResyncMode resync, CancellationToken token)
+    {
+        PrimaryRole source = RequirePrimary();
+        PeerSpec target = peer ?? metadata.Current.Spec.Peer
+            ?? throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "peer: neither this call nor Prepare names one");
+        await metadata.UpdateAsync(s => s with { Spec = s.Spec with { Peer = target }, Stopped = false });
+        await source.AttachAsync(target, resync, token);
+        await metadata.UpdateAsync(s => s with { Started = true });
+        if (resync == ResyncMode.None)
+        {
+            await FirstCheckpointAsync(source, token);
+        }
+    }
+
+    /// <summary>
+    /// Ends the filling phase of a secondary that expected a resync. If the checkpoint fails (for example, on a QEMU whose replication was
+    /// not started), the secondary is detached, so that the caller can retry.
+    /// </summary>
+    private async Task FirstCheckpointAsync(PrimaryRole source, CancellationToken token)
+    {
+        try
+        {
+            await source.CheckpointAsync(token);
+        }
+        catch (VolumeFaultException)
+        {
+            await source.DetachAsync(token);
+            await metadata.UpdateAsync(s => s with { Started = false });
+            throw;
+        }
+    }
+
+    /// <summary>Starts to accept a primary. A secondary that missed writes is reset first.</summary>
+    private async Task StartSecondaryAsync(ResyncMode resync)
+    {
+        if (await secondary!.NeedsResetAsync(resync))
+        {
+            await ResetSecondaryAsync();
+        }
+
+        await secondary.StartAsync(resync);
+        await metadata.UpdateAsync(s => s with { Started = true, Stopped = false });
+    }
+
+    /// <summary>Called on any thread when the secondary has missed writes.</summary>
+    private void OnStale(SecondaryRole which) => background = Task.Run(() => SerialAsync(async () =>
+    {
+        try
+        {
+            if (ReferenceEquals(secondary, which))
+            {
+                await ResetSecondaryAsync();
+            }
+        }
+        catch (VolumeFaultException)
+        {
+            // The status reports it as the replica's fault.
+        }
+    }));
+
+    /// <summary>Reopens a secondary that missed writes, with empty buffers. The resync follows the next Start.</summary>
+    private async Task ResetSecondaryAsync()
+    {
+        await CloseLockedAsync("it missed writes", TimeSpan.Zero);
+        await OpenOrFaultAsync("waiting for a resync", async () =>
+        {
+            files.Buffers(metadata.Current.Spec).Clear();
+            await metadata.UpdateAsync(s => s with { Started = false });
+        });
+    }
+}

@@ -1,0 +1,81 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+// What a replica reports. These members run without the gate.
+public sealed partial class Replica
+{
+    public VolumeStatus Status()
+    {
+        VolumeStatus status = new()
+        {
+            Uid = uid, Node = environment.NodeName, Pool = pool, DiskPath = files.Disk, Fault = fault ?? "", Endpoints = new(),
+        };
+        if (metadata.Known is { } known)
+        {
+            known.Spec.Fill(status);
+            status.Generation = known.Generation;
+            primary?.Fill(status);
+            secondary?.Fill(status);
+            status.RecordId = known.RecordId;
+            status.RecordRevision = Math.Max(status.RecordRevision, known.RecordRevision);
+            status.HighestTerm = known.HighestTerm;
+        }
+
+        if (fault is not null)
+        {
+            status.State = ReplicaState.Faulted;
+        }
+        else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)
+        {
+            // The other copy has what this disk may have lost. Only a primary reports this: a secondary reopens its files by itself.
+            (status.State, status.Fault) = (ReplicaState.Faulted, lost);
+        }
+        else if (replaced is { } reason)
+        {
+            (status.State, status.Fault) = (ReplicaState.Fenced, reason);
+            DescribeContent(status);
+        }
+        else if (primary?.FailoverReason is { } failoverReason)
+        {
+            (status.State, status.Fault) = (ReplicaState.Faulted, failoverReason);
+        }
+        else
+        {
+            DescribeContent(status);
+        }
+
+        return status;
+    }
+
+    public VolumeCounters? Counters() => primary?.Counters ?? secondary?.Counters;
+
+    public ReplicaError? GetError(long term)
+    {
+        RequireTerm(term);
+        return primary?.Error ?? secondary?.Error;
+    }
+
+    /// <summary>Describes a failed flush, or null. Earlier writes may be lost, so every flush fails until the files are reopened.</summary>
+    private string? LostFlush =>
+        (primary?.FlushFailure ?? secondary?.FlushFailure) is { } disk and not BlockStatus.Ok
+            ? $"{files.Disk}: a flush failed ({disk}). The disk must be reopened"
+        : lineageFiles?.FlushFailure is { } map and not BlockStatus.Ok
+            ? $"{files.State}: a flush of lineage.map failed ({map}). The replica must be reopened"
+        : null;
+
+    /// <summary>Sets <see cref="VolumeStatus.Content"/> for a copy that is detached or in a resync.</summary>
+    private void DescribeContent(VolumeStatus status)
+    {
+        if ((status.Connected && status.State != ReplicaState.Syncing) || lineage?.Record is not { } record)
+        {
+            return;
+        }
+
+        // During a resync, the history already describes the future content.
+        bool isFilling = !record.Target.IsNone;
+        status.Content = record.Current.IsNone || (isFilling && !status.HoldsOlder) ? "" : record.Current.ToString();
+        status.FormerContents.AddRange(isFilling ? [] : record.History.Select(h => h.ToString()));
+    }
+}

@@ -1,0 +1,132 @@
+using Colo.Contracts;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// One copy of a volume on this node. The public methods are the calls of the control plane. No guest request passes through here.
+/// </summary>
+/// <remarks>
+/// The life of a replica, one file for each stage:
+/// <code>
+/// Replica.Prepare.cs    Prepare creates it or gives it a new term. Adopt finds it after a restart.
+/// Replica.Open.cs       Its files are checked and opened, as a PrimaryRole or a SecondaryRole.
+/// Replica.Replicate.cs  Start, Attach, Checkpoint, Verify, Detach, Stop.
+/// Replica.Failover.cs   A secondary is promoted. A replaced primary is retired.
+/// Replica.Close.cs      Release, Delete, shutdown.
+/// </code>
+/// Calls that open, attach or close run one at a time, under the gate. The status may be read at any time.
+/// A change is stored in the metadata before it takes effect.
+/// </remarks>
+public sealed partial class Replica
+{
+    private readonly IReplicaEnvironment environment;
+    private readonly string uid;
+    private readonly string pool;
+    private readonly SemaphoreSlim gate = new(1, 1);
+    private readonly IReplicaFiles files;
+    private readonly ReplicaMetadata metadata;
+    private readonly ILogger log;
+    private Task background = Task.CompletedTask;
+    private volatile PrimaryRole? primary;
+    private volatile SecondaryRole? secondary;
+    private volatile string? fault;
+
+    /// <summary>Why this former primary was closed. Null unless another node replaced it.</summary>
+    private volatile string? replaced;
+    private volatile IReplicaLineageFiles? lineageFiles;
+    private ReplicaLineage? lineage;
+    private long openedAt;
+
+    /// <summary>A flush failed before the close. The next open starts a new life, so that the primary copies the unflushed data.</summary>
+    private bool lostWrites;
+
+    public Replica(IReplicaEnvironment environment, string uid, string pool)
+    {
+        (this.environment, this.uid, this.pool) = (environment, uid, pool);
+        files = environment.FilesOf(pool, uid);
+        metadata = new ReplicaMetadata(files.OpenState(), environment.Time);
+        log = environment.Logs.CreateLogger<Replica>();
+    }
+
+    public string Uid => uid;
+
+    public string Pool => pool;
+
+    /// <summary>Null until the metadata has been read or created.</summary>
+    public ReplicaSpec? Spec => metadata.Known?.Spec;
+
+    public long SizeBytes => Spec?.SizeBytes ?? 0;
+
+    /// <summary>False before the first Prepare succeeded, and after Release or Delete.</summary>
+    public bool HasReplica => metadata.Known is { Released: false } || fault is not null;
+
+    // Only the simulator's checks use these three.
+    internal PrimaryRole? Primary => primary;
+
+    internal SecondaryRole? Secondary => secondary;
+
+    internal string? Fault => fault;
+
+    private bool IsOpen => primary is not null || secondary is not null;
+
+    private TimeSpan Drain => environment.Limits.DrainTimeout;
+
+    /// <summary>Rejects a term below the highest one seen. Rejects a term above the replica's, unless the call may raise it.</summary>
+    private void RequireTerm(long term, bool mayRaise = false)
+    {
+        if (metadata.Known is not { } known)
+        {
+            return;
+        }
+
+        if (term < known.HighestTerm)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.StaleTerm,
+                $"term {term} of volume {uid} is outdated: node {environment.NodeName} has seen term {known.HighestTerm}");
+        }
+
+        if (term > known.Spec.Term && !mayRaise)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition,
+                $"the replica of volume {uid} has term {known.Spec.Term}. Call Prepare (or Stop with failover) with term {term} first");
+        }
+    }
+
+    private Task SerialAsync(Func<Task> work) => SerialAsync(work, CancellationToken.None);
+
+    private async Task SerialAsync(Func<Task> work, CancellationToken token)
+    {
+        await gate.WaitAsync(token);
+        try
+        {
+            await work();
+        }
+        finally
+        {
+            gate.Release();
+        }
+    }
+
+    private GuardedRecordStore RecordsOf(ReplicaSpec spec) => new(environment.RecordsOf(spec), metadata);
+
+    private PrimaryRole RequirePrimary() => primary ?? throw NotServing();
+
+    private void SetFault(string reason)
+    {
+        fault = reason;
+        log.Faulted(uid, reason);
+    }
+
+    private void ClearFault() => fault = null;
+
+    private VolumeFaultException NotServing() => new(
+        VolumeFaultKind.Precondition,
+        fault is not null ? $"volume {uid} is out of role: {fault}"
+        : secondary is not null ? $"volume {uid} is a secondary here: this call is for its primary"
+        : $"volume {uid} is not open");
+
+    private VolumeFaultException NoReplica() => new(VolumeFaultKind.NotFound, $"there is no replica of volume {uid} in pool {pool}");
+}

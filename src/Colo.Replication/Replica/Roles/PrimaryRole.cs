@@ -1,0 +1,447 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Linux;
+using Google.Protobuf.WellKnownTypes;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// A replica that is open as primary. Owns the <see cref="PrimaryReplica"/>, its disk and the guest's export, and connects to the
+/// secondary. Guest requests go straight from the export to the PrimaryReplica.
+/// </summary>
+public sealed class PrimaryRole
+{
+    private readonly IReplicaEnvironment environment;
+    private readonly ReplicaMetadata metadata;
+    private readonly ReplicaObserver observer;
+    private readonly ILogger log;
+    private readonly PrimaryReplica replica;
+    private readonly IGuestExport guest;
+    private readonly PrimaryStorage storage;
+    private readonly IReplicaFiles files;
+    private readonly Term term;
+    private readonly string uid;
+    private readonly bool mayHaveInFlight;
+    private readonly CancellationTokenSource closing = new();
+    private readonly ConnectionStatus link = new();
+    private readonly SemaphoreSlim attaching = new(1);
+    private Task watching = Task.CompletedTask;
+    private TimeSpan? promotedIn;
+
+    private PrimaryRole(
+        IReplicaEnvironment environment,
+        ReplicaMetadata metadata,
+        ReplicaObserver observer,
+        PrimaryReplica replica,
+        IGuestExport guest,
+        PrimaryStorage storage,
+        IReplicaFiles files,
+        bool mayHaveInFlight)
+    {
+        (this.environment, this.metadata, this.observer, this.replica, this.guest) = (environment, metadata, observer, replica, guest);
+        (this.storage, this.files, this.mayHaveInFlight) = (storage, files, mayHaveInFlight);
+        uid = metadata.Current.Spec.Uid;
+        term = new(metadata.Current.Spec.Term);
+        log = environment.Logs.CreateLogger<PrimaryRole>();
+    }
+
+    public ReplicaError? Error => ProtoMapping.ToProto(replica.FirstError);
+
+    public BlockStatus FlushFailure => storage.FlushFailure;
+
+    public ValueTask<BlockStatus> FlushDiskAsync() => storage.FlushDiskAsync();
+
+    /// <summary>Why the secondary is not attached; empty if nothing is known.</summary>
+    public string AttachFailure => link.Failure;
+
+    /// <summary>For the simulator's checks.</summary>
+    internal PrimaryReplica Replica => replica;
+
+    public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, link.Latencies, observer.Pauses)
+    {
+        VerifyDifferentBytes = replica.VerifyDifferentBytes,
+    };
+
+    /// <summary>Opens the primary and serves the guest. I/O is held until the record confirms the term.</summary>
+    /// <param name="environment">The node.</param>
+    /// <param name="metadata">The replica's state.</param>
+    /// <param name="files">The replica's files.</param>
+    /// <param name="storage">Ownership passes to the result. If this method throws, the caller must dispose it.</param>
+    /// <param name="lineage">The caller keeps ownership.</param>
+    /// <param name="mayHaveInFlight">True after a crash: the last writes may have reached one copy only.</param>
+    /// <param name="waitForSecondary">See <see cref="PrimaryReplicaOptions.WaitForSecondary"/>.</param>
+    /// <param name="wasReplaced">Called on any thread when another node is primary and the guests are disconnected.</param>
+    public static async Task<PrimaryRole> OpenAsync(
+        IReplicaEnvironment environment,
+        ReplicaMetadata metadata,
+        IReplicaFiles files,
+        PrimaryStorage storage,
+        ReplicaLineage lineage,
+        bool mayHaveInFlight,
+        bool waitForSecondary,
+        Action<PrimaryRole> wasReplaced)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        ReplicaObserver observer = new(environment.Logs.CreateLogger<PrimaryReplica>(), spec.Uid, spec.Term);
+        ReplicaLimits limits = environment.Limits;
+        PrimaryReplica replica = await PrimaryReplica.OpenAsync(
+            new()
+            {
+                Uid = new(spec.Uid),
+                Node = environment.NodeName,
+                Term = new(spec.Term),
+                ForcedTerm = metadata.Current.ForcedTerm is > 0 and var forced ? new(forced) : Term.None,
+                ForwardTimeout = limits.PeerTimeout,
+                AttachTimeout = limits.PeerTimeout,
+                TakeoverTimeout = limits.TakeoverTimeout,
+                WaitForSecondary = waitForSecondary,
+                AcceptsOlderCopy = metadata.Current.IsVouchedFor,
+                ArbiterRetryLast = limits.RetryInterval,
+                ResyncBytesPerSecond = spec.ResyncBytesPerSecond,
+                ResyncChunkBytes = limits.ResyncChunkBytes,
+                ResyncSettleBytes = limits.ResyncSettleBytes,
+            },
+            storage.Device,
+            new RecordArbiter(
+                new GuardedRecordStore(environment.RecordsOf(spec), metadata),
+                spec.Uid,
+                environment.Logs.CreateLogger<RecordArbiter>(),
+                () => metadata.Current.HighestTerm),
+            metadata,
+            environment.Time,
+            environment.Observe(Role.Primary, observer),
+            lineage);
+        try
+        {
+            IGuestExport guest = await environment.ServeAsync(spec, replica);
+            PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, mayHaveInFlight);
+            role.watching = Task.WhenAll(role.ReattachAsync(), role.EndWhenFencedAsync(wasReplaced));
+            return role;
+        }
+        catch
+        {
+            await replica.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Connects to the secondary and starts to forward writes. A resync, if needed, runs in the background.</summary>
+    public async Task AttachAsync(PeerSpec peer, ResyncMode requested, CancellationToken token)
+    {
+        try
+        {
+            await ConnectAsync(peer, requested, isRejoin: false, token);
+        }
+        catch (VolumeFaultException e) when (replica.ServeState != ServeState.Replicating)
+        {
+            link.Failed(e.Message);
+            throw;
+        }
+        catch (SecondaryConnectionException e)
+        {
+            link.Failed(e.Message);
+            if (e.Error == SecondaryConnectionError.Tls)
+            {
+                environment.TlsFailed(peer, e.Message);
+            }
+
+            VolumeFaultKind kind = e.Error == SecondaryConnectionError.Unreachable
+                ? VolumeFaultKind.Unavailable
+                : VolumeFaultKind.Precondition;
+            throw new VolumeFaultException(kind, $"secondary {peer.Node} at {peer.ReplicationAddress}: {e.Message}", e);
+        }
+    }
+
+    /// <summary>Set by the close. False if the disk failed writes that only the secondary has.</summary>
+    public bool HasAllContent { get; private set; } = true;
+
+    /// <summary>Another node serves the volume, and no write is acknowledged here any more.</summary>
+    public bool IsFenced => replica.ServeState is ServeState.Fenced or ServeState.Closed;
+
+    public string ServeReason => replica.ServeReason;
+
+    public int GuestConnections => guest.Connections;
+
+    /// <inheritdoc cref="PrimaryReplica.FailoverReason"/>
+    public string? FailoverReason => replica.FailoverReason;
+
+    public Task WhenInSyncAsync(CancellationToken token) => MapFaultsAsync(async () =>
+    {
+        if (!await replica.ResyncCompletion.WaitAsync(token))
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Failed, $"resync ended early: {replica.ResyncProgress?.Failure ?? replica.ServeReason}");
+        }
+    });
+
+    public async Task<CheckpointReply> CheckpointAsync(CancellationToken token)
+    {
+        try
+        {
+            return ProtoMapping.ToProto(await replica.CheckpointAsync(term, token));
+        }
+        catch (ReplicationException e)
+        {
+            log.CheckpointFailed(uid, term.Value, e.Message);
+            throw ProtoMapping.ToFault(e);
+        }
+    }
+
+    /// <summary>With failover, continues without the secondary. Otherwise takes a last checkpoint first.</summary>
+    public Task StopAsync(bool failover, CancellationToken token) => MapFaultsAsync(async () =>
+    {
+        if (replica.State != ReplicationState.None)
+        {
+            await replica.StopAsync(term, failover, token);
+        }
+    });
+
+    public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
+
+    public void LimitResync(long bytesPerSecond) => replica.ResyncBytesPerSecond = bytesPerSecond;
+
+    /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
+    public Task StartVerifyAsync(string id, long bytesPerSecond)
+    {
+        string latest = replica.VerifyProgress is { State: VerifyState.Running } running ? running.Id : Guid.NewGuid().ToString("N");
+        return MapFaultsAsync(async () => await replica.StartVerifyAsync(term, id.Length > 0 ? id : latest, bytesPerSecond));
+    }
+
+    public void PromotedIn(TimeSpan duration) => promotedIn = duration;
+
+    public void Fill(VolumeStatus status)
+    {
+        ServeState serving = replica.ServeState;
+        status.State = storage.State ?? StateOf(serving);
+        status.SecondaryState = replica.Record is { } record ? record.SecondaryState : SecondaryState.Unspecified;
+        status.Connected = link.IsUp && serving == ServeState.Replicating;
+        status.RecordRevision = replica.Record?.Revision ?? 0;
+        status.AttachFailure = status.Connected ? "" : link.Failure;
+        status.Suspended = serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended;
+        status.SuspendedReason = status.Suspended ? replica.ServeReason : "";
+        if (serving == ServeState.Fenced)
+        {
+            status.Fault = replica.ServeReason;
+        }
+
+        status.RolledBackBytes = replica.RolledBackBytes;
+        status.Epoch = replica.Epoch;
+        status.CheckpointSequence = observer.Checkpoints;
+        ProtoMapping.Fill(status, replica.LastCheckpoint);
+        status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
+        status.ResyncMaxBytesPerSecond = replica.ResyncBytesPerSecond;
+        status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
+        if (status.SecondaryState == SecondaryState.InSync)
+        {
+            status.BytesOutOfSync = 0;
+        }
+        else if (status.Resync is { } resync)
+        {
+            status.BytesOutOfSync = resync.TotalBytes - resync.DoneBytes;
+        }
+        else if (replica.BytesOutOfSync is { } missing)
+        {
+            status.BytesOutOfSync = missing;
+        }
+
+        status.Error = storage.CommitError ?? Error;
+        status.Io = guest.Counters();
+        status.Endpoints.GuestUnix = $"nbd+unix:///{uid}?socket={files.GuestSocket}";
+        status.Endpoints.GuestTcp = metadata.Current.Spec.GuestTcp ? environment.GuestTcpUri(uid) : "";
+        status.FailoverDuration = promotedIn is { } duration ? duration.ToDuration() : null;
+    }
+
+    /// <summary>
+    /// Drains the guest, flushes both copies and closes. Returns true if no request was cut off and this disk has every write. Otherwise
+    /// the activity log is kept, and the next primary copies its extents to this disk.
+    /// </summary>
+    public async Task<bool> CloseAsync(TimeSpan drain)
+    {
+        await closing.CancelAsync();
+        await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        storage.EndCommit(after: drain);
+        bool drained = await guest.CloseAsync(drain);
+        bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
+        bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
+        HasAllContent = replica.HasAllContent;
+        await replica.DisposeAsync();
+        await storage.DisposeAsync();
+        closing.Dispose();
+        return drained && flushed && HasAllContent;
+    }
+
+    /// <summary>Fails if a secondary is attached, because a new connection would cut the working one.</summary>
+    private async Task ConnectAsync(PeerSpec peer, ResyncMode requested, bool isRejoin, CancellationToken token)
+    {
+        await attaching.WaitAsync(token);
+        try
+        {
+            if (replica.ServeState == ServeState.Replicating)
+            {
+                throw new VolumeFaultException(VolumeFaultKind.Precondition, "a secondary is attached already. Detach it first");
+            }
+
+            await AttachAsync(await environment.ConnectAsync(peer, uid, term.Value, token), requested, isRejoin, token);
+        }
+        finally
+        {
+            attaching.Release();
+        }
+    }
+
+    private async Task AttachAsync(ISecondaryConnection connected, ResyncMode requested, bool isRejoin, CancellationToken token)
+    {
+        AttachMode mode = default;
+        await MapFaultsAsync(async () =>
+        {
+            mode = await ModeForAsync(connected, requested, isRejoin, token);
+            if (replica.State == ReplicationState.None)
+            {
+                await replica.StartAsync(term, connected, mode, token);
+            }
+            else
+            {
+                await replica.AttachSecondaryAsync(term, connected, mode, token);
+            }
+        });
+        link.Attached(connected);
+        await metadata.UpdateAsync(known => known with { PeerGeneration = connected.PeerGeneration });
+        log.Attached(uid, term.Value, connected.PeerNode, replica.AttachedMode ?? mode);
+    }
+
+    /// <summary>The caller's choice wins. Without one, the lineages of the two copies decide.</summary>
+    private async Task<AttachMode> ModeForAsync(
+        ISecondaryConnection connected, ResyncMode requested, bool isRejoin, CancellationToken token)
+    {
+        try
+        {
+            bool hasLineage = requested == ResyncMode.Unspecified
+                && await connected.ReadLineageAsync(token) is { Record: var record }
+                && (!record.Current.IsNone || record.History.Count > 0);
+            AttachMode mode = hasLineage ? isRejoin ? AttachMode.Rejoin : AttachMode.Auto : ModeWithoutLineage(connected, requested);
+            return mode != AttachMode.Full || !isRejoin
+                ? mode
+                : throw new ReplicationException(ReplicationFault.NeedsResync, "the secondary has lost writes and needs a full copy");
+        }
+        catch (ReplicationException)
+        {
+            await connected.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Chooses the mode for a secondary without a lineage (a new one, or one of an older agent). The copy is skipped only if the caller
+    /// says so, or if the record says InSync and the secondary's life is unchanged, which means that it has lost no acknowledged write.
+    /// Writes that were in flight at a crash are copied again in the background.
+    /// </summary>
+    private AttachMode ModeWithoutLineage(ISecondaryConnection connected, ResyncMode requested)
+    {
+        bool isInSync = replica.Record is { SecondaryState: SecondaryState.InSync } record && record.Secondary == connected.PeerNode
+            && connected.PeerGeneration.Length > 0 && connected.PeerGeneration == metadata.Current.PeerGeneration;
+        return requested switch
+        {
+            ResyncMode.Full => AttachMode.Full,
+            ResyncMode.None => AttachMode.None,
+            _ when !isInSync => AttachMode.Full,
+            _ => mayHaveInFlight ? AttachMode.Recopy : AttachMode.None,
+        };
+    }
+
+    /// <summary>
+    /// Disconnects the guests of a replaced primary. New requests are rejected anyway, but one that hangs in the disk gets no reply. The
+    /// disconnect makes the guest look for the new primary.
+    /// </summary>
+    private async Task EndWhenFencedAsync(Action<PrimaryRole> wasReplaced)
+    {
+        await replica.Fenced.WaitAsync(closing.Token);
+        await Task.Delay(environment.Limits.PeerTimeout, environment.Time, closing.Token);
+        guest.Disconnect();
+        wasReplaced(this);
+    }
+
+    /// <summary>
+    /// Reconnects to the secondary after a restart. The record still says InSync, so writes wait. Retries until the secondary answers or
+    /// the primary times out and degrades. Never starts a full copy: the control plane decides that.
+    /// </summary>
+    private async Task ReattachAsync()
+    {
+        StoredReplica known = metadata.Current;
+        if (!known.Started || known.Stopped || known.Spec.Peer is not { } peer)
+        {
+            return;
+        }
+
+        try
+        {
+            await replica.Confirmed.WaitAsync(closing.Token);
+            using PeriodicTimer timer = new(environment.Limits.RetryInterval, environment.Time);
+            while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(peer))
+            {
+                await timer.WaitForNextTickAsync(closing.Token);
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The replica is closing.
+        }
+        catch (ReplicationException)
+        {
+            // The primary was fenced. The status and the log report it.
+        }
+    }
+
+    /// <returns>False if the caller should retry.</returns>
+    private async Task<bool> TryReattachAsync(PeerSpec peer)
+    {
+        try
+        {
+            await ConnectAsync(peer, ResyncMode.Unspecified, isRejoin: true, closing.Token);
+            return true;
+        }
+        catch (VolumeFaultException e) when (e.InnerException is ReplicationException
+        {
+            Fault: ReplicationFault.NeedsResync or ReplicationFault.Unrelated
+        })
+        {
+            link.Failed(e.Message);
+            log.AttachFailed(uid, term.Value, peer.ReplicationAddress, e.Message);
+            await replica.GiveUpSecondaryAsync(term, closing.Token);
+            return true;
+        }
+        catch (Exception e) when (e is SecondaryConnectionException or VolumeFaultException or IOException)
+        {
+            link.Failed(e.Message);
+            log.AttachFailed(uid, term.Value, peer.ReplicationAddress, e.Message);
+            return false;
+        }
+    }
+
+    private ReplicaState StateOf(ServeState serving) => (serving, replica.State) switch
+    {
+        (ServeState.Fenced, _) => ReplicaState.Fenced,
+        (ServeState.Closed, _) => ReplicaState.Faulted,
+        (ServeState.Confirming, _) => ReplicaState.WaitingArbiter,
+        (_, ReplicationState.Done) => ReplicaState.Done,
+        (ServeState.Waiting or ServeState.Suspended, _) => ReplicaState.Running,
+        (ServeState.Replicating, _) => replica.Record?.SecondaryState == SecondaryState.Syncing
+            ? ReplicaState.Syncing
+            : ReplicaState.Running,
+        (ServeState.Degraded, ReplicationState.None) => ReplicaState.Prepared,
+        (ServeState.Degraded, _) => ReplicaState.Alone,
+        _ => ReplicaState.Absent,
+    };
+
+    private static async Task MapFaultsAsync(Func<Task> call)
+    {
+        try
+        {
+            await call();
+        }
+        catch (ReplicationException e)
+        {
+            throw ProtoMapping.ToFault(e);
+        }
+    }
+}

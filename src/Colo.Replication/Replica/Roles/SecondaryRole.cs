@@ -1,0 +1,376 @@
+using System.Collections.ObjectModel;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Linux;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// A replica that is open as secondary. Owns the <see cref="SecondaryReplica"/>, its disk, the exports for the primary and the export for a
+/// secondary VM, until it is closed or promoted.
+/// </summary>
+public sealed class SecondaryRole
+{
+    private readonly IReplicaEnvironment environment;
+    private readonly ReplicaMetadata metadata;
+    private readonly IReplicaFiles files;
+    private readonly ReplicaObserver observer;
+    private readonly ILogger log;
+    private readonly ILocalDisk disk;
+    private readonly SecondaryReplica replica;
+    private readonly ReplicaLineage lineage;
+    private readonly IGuestExport secondaryVmDisk;
+    private readonly Term term;
+    private readonly string uid;
+    private readonly Action<SecondaryRole> becameStale;
+    private readonly Func<bool> hasLostFlush;
+    private readonly StaleCheck staleCheck;
+    private readonly CancellationTokenSource closing = new();
+    private ISecondaryExports? exports;
+    private int primaries;
+    private volatile bool hadPrimary;
+    private Task watching = Task.CompletedTask;
+
+    private SecondaryRole(
+        IReplicaEnvironment environment,
+        ReplicaMetadata metadata,
+        IReplicaFiles files,
+        ReplicaObserver observer,
+        ILocalDisk disk,
+        SecondaryReplica replica,
+        ReplicaLineage lineage,
+        IGuestExport secondaryVmDisk,
+        Action<SecondaryRole> becameStale,
+        Func<bool> hasLostFlush)
+    {
+        (this.environment, this.metadata, this.files, this.observer) = (environment, metadata, files, observer);
+        (this.disk, this.replica, this.lineage, this.secondaryVmDisk) = (disk, replica, lineage, secondaryVmDisk);
+        (this.becameStale, this.hasLostFlush) = (becameStale, hasLostFlush);
+        staleCheck = new(environment, metadata);
+        uid = metadata.Current.Spec.Uid;
+        term = new(metadata.Current.Spec.Term);
+        log = environment.Logs.CreateLogger<SecondaryRole>();
+    }
+
+    public ReplicaError? Error => ProtoMapping.ToProto(replica.FirstError);
+
+    public BlockStatus FlushFailure => disk.FlushFailure;
+
+    public ValueTask<BlockStatus> FlushDiskAsync() => disk.FlushAsync();
+
+    /// <summary>For the simulator's checks.</summary>
+    internal SecondaryReplica Replica => replica;
+
+    public VolumeCounters Counters =>
+        new(this, ReadOnlyDictionary<string, IReadOnlyList<long>>.Empty, observer.Errors, [], observer.Pauses);
+
+    /// <summary>Returns why it cannot be promoted to this recovery point now, or null.</summary>
+    public string? PromotionRefusal(RecoveryPoint recoveryPoint) => replica.PromotionRefusal(recoveryPoint);
+
+    private bool IsConnected => Volatile.Read(ref primaries) > 0;
+
+    /// <summary>Opens the secondary with its existing buffers. If replication was running, it accepts a primary at once.</summary>
+    /// <param name="environment">The node.</param>
+    /// <param name="metadata">The replica's state.</param>
+    /// <param name="files">The replica's files.</param>
+    /// <param name="lineage">The caller keeps ownership.</param>
+    /// <param name="becameStale">
+    /// Called once when the copy has lost its primary and missed writes. It must be reset before it accepts a primary again. The callback
+    /// must not block or call this object.
+    /// </param>
+    /// <param name="hasLostFlush">True if a flush failed. No flush succeeds then until the files are reopened.</param>
+    public static async Task<SecondaryRole> OpenAsync(
+        IReplicaEnvironment environment,
+        ReplicaMetadata metadata,
+        IReplicaFiles files,
+        ReplicaLineage lineage,
+        Action<SecondaryRole> becameStale,
+        Func<bool> hasLostFlush)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        ILocalDisk disk = files.OpenDisk(spec);
+        ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
+        SecondaryReplica? replica = null;
+        try
+        {
+            replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            IGuestExport secondaryVmDisk = await environment.ServeAsync(spec, replica.SecondaryVmDisk);
+            SecondaryRole role =
+                new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);
+            if (replica.State == ReplicationState.Running)
+            {
+                role.hadPrimary = true;
+                role.Serve();
+                role.StartStaleWatch();
+            }
+            else
+            {
+                environment.Replication.Announce(spec.Uid, spec.Term);
+            }
+
+            return role;
+        }
+        catch
+        {
+            await (replica?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await disk.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>True if Start needs a reset first: replication has ended, a flush failed, or the copy is out of date.</summary>
+    public async Task<bool> NeedsResetAsync(ResyncMode requested) =>
+        requested != ResyncMode.None && (replica.State is ReplicationState.Done || hasLostFlush() || await IsStaleAsync(closing.Token));
+
+    /// <summary>Applies the settings that may change while the replica is open.</summary>
+    public void Apply(ReplicaSpec spec) => replica.KeepsCheckpoint = !spec.WithoutCheckpoints;
+
+    public async Task StartAsync(ResyncMode requested)
+    {
+        if (replica.State != ReplicationState.None)
+        {
+            return;
+        }
+
+        await MapFaultsAsync(async () => await replica.StartAsync(term, filling: requested != ResyncMode.None));
+        Serve();
+    }
+
+    /// <summary>For a primary that cannot send checkpoints over its connection (QEMU). The caller has drained that primary.</summary>
+    public async Task<CheckpointReply> CheckpointAsync()
+    {
+        try
+        {
+            return ProtoMapping.ToProto(await replica.CheckpointAsync(term));
+        }
+        catch (ReplicationException e)
+        {
+            log.CheckpointFailed(uid, term.Value, e.Message);
+            throw ProtoMapping.ToFault(e);
+        }
+    }
+
+    /// <summary>Disconnects the primary and takes a last checkpoint.</summary>
+    public async Task StopAsync()
+    {
+        await StopServingAsync();
+        await MapFaultsAsync(async () => await replica.StopAsync(term, failover: false, RecoveryPoint.LatestWrite));
+    }
+
+    /// <summary>Disconnects the former primary and returns the disk for the new one. This object must not be used afterwards.</summary>
+    public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
+    {
+        await closing.CancelAsync();
+        await watching;
+        await StopServingAsync();
+        await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
+        await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
+        return PrimaryStorage.Promoted(disk, replica, metadata, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
+    }
+
+    /// <summary>Continues a promotion that a restart interrupted. Fails if the disk may be inconsistent.</summary>
+    public static async Task<PrimaryStorage> ResumePromotionAsync(
+        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        ICheckpointBuffers epochs = files.Buffers(spec);
+        EpochPhase phase = epochs.Read().Phase;
+        bool latest = spec.RecoveryPoint == RecoveryPoint.LatestWrite;
+        ILocalDisk disk = files.OpenDisk(spec);
+        try
+        {
+            switch (phase)
+            {
+                case EpochPhase.Done:
+                case EpochPhase.None or EpochPhase.Replicating when latest:
+                    epochs.Clear();
+                    await metadata.UpdateAsync(known => known with { Promoting = false });
+                    await environment.PromotedAsync(spec, disk);
+                    return PrimaryStorage.Disk(disk);
+                case EpochPhase.Filling:
+                    throw new VolumeFaultException(VolumeFaultKind.Damaged, "promoted during a resync: the disk is inconsistent");
+                case EpochPhase.None:
+                    throw new VolumeFaultException(
+                        VolumeFaultKind.Damaged, "the buffer of an unfinished failover was lost in a reboot: the disk is inconsistent");
+                default:
+                    return await ResumeAsync(environment, metadata, files, lineage, disk);
+            }
+        }
+        catch
+        {
+            await disk.DisposeAsync();
+            throw;
+        }
+    }
+
+    public void Fill(VolumeStatus status)
+    {
+        status.State = replica.State switch
+        {
+            ReplicationState.None => ReplicaState.Prepared,
+            ReplicationState.Running => replica.IsResyncing ? ReplicaState.Syncing : ReplicaState.Running,
+            ReplicationState.Failover => ReplicaState.FailingOver,
+            ReplicationState.FailoverFailed => ReplicaState.FailoverFailed,
+            _ => ReplicaState.Done,
+        };
+        status.Connected = IsConnected;
+        status.HoldsOlder = replica.HoldsOlder;
+        status.WithoutCheckpoints = !replica.KeepsCheckpoint;
+        status.HoldsCheckpoint = replica.HoldsCheckpoint;
+        status.Epoch = replica.Epoch;
+        status.CheckpointSequence = observer.Checkpoints;
+        ProtoMapping.Fill(status, replica.LastCheckpoint);
+        status.BufferedBytes = replica.BufferedBytes;
+        status.CheckpointWanted = observer.IsCheckpointWanted;
+        status.Error = Error;
+        status.Endpoints.VmView = $"nbd+unix:///{uid}?socket={files.VmViewSocket}";
+        status.Endpoints.Replication = environment.ReplicationAddress;
+        status.Endpoints.ReplicationExport = exports?.Name ?? "";
+        status.Io = secondaryVmDisk.Counters();
+    }
+
+    /// <summary>Returns true if all requests were drained and the disk was flushed.</summary>
+    public async Task<bool> CloseAsync(TimeSpan drain)
+    {
+        await closing.CancelAsync();
+        await watching;
+        await StopServingAsync();
+        bool drained = await secondaryVmDisk.CloseAsync(drain);
+        await replica.DisposeAsync();
+        bool flushed = await disk.FlushAsync() == BlockStatus.Ok;
+        await disk.DisposeAsync();
+        closing.Dispose();
+        return drained && flushed;
+    }
+
+    private static async Task<PrimaryStorage> ResumeAsync(
+        IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage, ILocalDisk disk)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        ReplicaObserver observer = new(environment.Logs.CreateLogger<SecondaryReplica>(), spec.Uid, spec.Term);
+        SecondaryReplica replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+        if (replica.State == ReplicationState.Running)
+        {
+            await replica.StopAsync(new(spec.Term), failover: true, spec.RecoveryPoint);
+        }
+
+        await environment.PromotedAsync(spec, replica.PromotedDisk);
+        return PrimaryStorage.Promoted(disk, replica, metadata, () => ValueTask.CompletedTask);
+    }
+
+    private static ValueTask<SecondaryReplica> OpenReplicaAsync(
+        IReplicaEnvironment environment,
+        ReplicaMetadata metadata,
+        IReplicaFiles files,
+        ReplicaLineage lineage,
+        ILocalDisk disk,
+        ReplicaObserver observer)
+    {
+        ReplicaSpec spec = metadata.Current.Spec;
+        return SecondaryReplica.OpenAsync(
+            new()
+            {
+                // The wait is shorter than the primary's timeout. Otherwise every full buffer would degrade the volume.
+                Buffer = new(
+                    spec.Buffer.LimitBytes,
+                    spec.Buffer.OnFull,
+                    fullTimeout: environment.Limits.PeerTimeout * 0.6),
+                KeepsCheckpoint = !spec.WithoutCheckpoints,
+            },
+            disk,
+            files.Buffers(spec),
+            metadata,
+            new(spec.Term),
+            environment.Time,
+            environment.Observe(Role.Secondary, observer),
+            lineage);
+    }
+
+    private void Serve() => exports = environment.Replication.Publish(new()
+    {
+        State = metadata.Current,
+        Replica = replica,
+        Disk = disk,
+        RefusalAsync = RefusalAsync,
+        RefusalOfAgentAsync = new PrimaryCheck(environment, metadata).RefusalAsync,
+        Connected = () =>
+        {
+            hadPrimary = true;
+            if (Interlocked.Increment(ref primaries) == 1)
+            {
+                replica.PrimaryConnected();
+            }
+        },
+        Disconnected = () =>
+        {
+            Interlocked.Decrement(ref primaries);
+            StartStaleWatch();
+        },
+        AnnouncementRefused = reason => log.AnnouncementRefused(uid, term.Value, reason),
+    });
+
+    private void StartStaleWatch()
+    {
+        if (watching.IsCompleted && !closing.IsCancellationRequested)
+        {
+            watching = WatchForStaleAsync();
+        }
+    }
+
+    /// <summary>Polls until a primary connects or the record says that this copy is out of date.</summary>
+    private async Task WatchForStaleAsync()
+    {
+        if (await staleCheck.WaitAsync(IsStaleAsync, () => IsConnected, closing.Token))
+        {
+            becameStale(this);
+        }
+    }
+
+    /// <summary>
+    /// True if the primary is gone and this copy missed writes. A copy in a resync has no checkpoint to lose, so it counts as stale only
+    /// after a failed flush.
+    /// </summary>
+    private async ValueTask<bool> IsStaleAsync(CancellationToken token) => !IsConnected && await MissesWritesAsync(token);
+
+    private async ValueTask<bool> MissesWritesAsync(CancellationToken token) =>
+        replica.State == ReplicationState.Running && hadPrimary
+            && (replica.IsResyncing ? hasLostFlush() : await staleCheck.IsStaleAsync(token));
+
+    /// <summary>
+    /// Returns why a primary cannot connect now, or null. A primary that reconnects has abandoned its former connection, even if it still
+    /// looks alive here. That connection is cut, so that an out-of-date copy can be reset first.
+    /// </summary>
+    private async ValueTask<string?> RefusalAsync(bool isLineage, CancellationToken token)
+    {
+        if (isLineage ? !await IsStaleAsync(token) : !await MissesWritesAsync(token))
+        {
+            return null;
+        }
+
+        // A hung disk must not block this handshake forever. Blocked handshakes would use up the limit that all volumes share.
+        Task cut = exports?.DisconnectAsync() ?? Task.CompletedTask;
+        await Task.WhenAny(cut, Task.Delay(environment.Limits.PeerTimeout, environment.Time, token));
+        return "the secondary missed writes and is preparing for a resync; try again";
+    }
+
+    private async Task StopServingAsync()
+    {
+        environment.Replication.Remove(uid);
+        await (exports?.CloseAsync() ?? Task.CompletedTask);
+
+        exports = null;
+    }
+
+    private static async Task MapFaultsAsync(Func<Task> call)
+    {
+        try
+        {
+            await call();
+        }
+        catch (ReplicationException e)
+        {
+            throw ProtoMapping.ToFault(e);
+        }
+    }
+}
