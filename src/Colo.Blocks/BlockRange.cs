@@ -1,11 +1,9 @@
 namespace Colo.Blocks;
 
-/// <summary>A run of bytes on a device: [Offset, End). Never negative, never wraps.</summary>
+/// <summary>The byte range [Offset, End) of a device.</summary>
 public readonly record struct BlockRange
 {
-    /// <param name="offsetBytes">0 or more.</param>
-    /// <param name="lengthBytes">0 or more; offset + length fits a long.</param>
-    /// <exception cref="ArgumentOutOfRangeException">negative, or the end would not fit a long.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">A value is negative, or the end overflows.</exception>
     public BlockRange(long offsetBytes, long lengthBytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offsetBytes);
@@ -15,13 +13,11 @@ public readonly record struct BlockRange
         Length = lengthBytes;
     }
 
-    /// <summary>Bytes.</summary>
     public long Offset { get; }
 
-    /// <summary>Bytes.</summary>
     public long Length { get; }
 
-    /// <summary>The first byte behind the range.</summary>
+    /// <summary>Exclusive.</summary>
     public long End => Offset + Length;
 
     public bool IsEmpty => Length == 0;
@@ -32,7 +28,7 @@ public readonly record struct BlockRange
 
     public bool Contains(BlockRange other) => Offset <= other.Offset && other.End <= End;
 
-    /// <summary>The smallest range of whole grains that covers this one, cut at <paramref name="deviceLengthBytes"/>.</summary>
+    /// <summary>The smallest range of whole grains that covers this one, clipped to <paramref name="deviceLengthBytes"/>.</summary>
     public BlockRange ExpandTo(int grainBytes, long deviceLengthBytes)
     {
         long start = Offset / grainBytes * grainBytes;

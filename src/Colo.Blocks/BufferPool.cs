@@ -5,11 +5,9 @@ using System.Runtime.InteropServices;
 namespace Colo.Blocks;
 
 /// <summary>
-/// Memory for payloads: pinned and aligned to 4096 bytes, so that it serves O_DIRECT and every socket alike, and bounded: what is
-/// lent and what lies idle together never exceed <see cref="LimitBytes"/>.
+/// A thread-safe pool of pinned buffers, aligned for O_DIRECT. Rented and idle buffers together never exceed <see cref="LimitBytes"/>.
 /// </summary>
-/// <remarks>Size classes are powers of two from 4 KiB. A rent that finds an idle buffer allocates nothing. Idle buffers of other
-/// classes are given up when a class needs room. All members are thread-safe.</remarks>
+/// <remarks>Size classes are powers of two from 4 KiB. At the limit, the pool frees idle buffers of other classes.</remarks>
 public sealed class BufferPool
 {
     public const int AlignmentBytes = 4096;
@@ -23,9 +21,9 @@ public sealed class BufferPool
     private readonly Stack<PooledBuffer>[] idle;
     private readonly Queue<Waiter> waiters = new();
     private long heldBytes;
-    private long lentBytes;
+    private long rentedBytes;
 
-    /// <param name="limitBytes">At least one buffer of the largest size that will be asked for; each buffer costs its class and 4 KiB.</param>
+    /// <param name="limitBytes">Must fit the largest buffer. Each buffer uses its size class plus 4 KiB.</param>
     public BufferPool(long limitBytes)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(limitBytes, 2 * AlignmentBytes);
@@ -37,18 +35,16 @@ public sealed class BufferPool
         }
     }
 
-    /// <summary>One for the whole process, for whoever was not handed one: 512 MiB.</summary>
     public static BufferPool Shared { get; } = new(512L << 20);
 
     public long LimitBytes { get; }
 
-    /// <summary>Bytes lent now, in whole buffers.</summary>
-    public long LentBytes => Volatile.Read(ref lentBytes);
+    public long RentedBytes => Volatile.Read(ref rentedBytes);
 
-    /// <summary>Bytes taken from the process, lent or idle.</summary>
+    /// <summary>Total size of rented and idle buffers.</summary>
     public long HeldBytes => Volatile.Read(ref heldBytes);
 
-    /// <summary>As <see cref="Rent"/>; null where the limit is reached or others already wait.</summary>
+    /// <summary>Returns an uninitialised buffer, or null if the limit is reached or other callers are waiting.</summary>
     public PooledBuffer? TryRent(int lengthBytes)
     {
         int sizeClass = ClassOf(lengthBytes);
@@ -58,7 +54,7 @@ public sealed class BufferPool
         }
     }
 
-    /// <summary>As <see cref="Rent"/>; where the limit is reached, waits in order of arrival for buffers to come back.</summary>
+    /// <summary>Returns an uninitialised buffer. At the limit, callers wait in FIFO order.</summary>
     public ValueTask<PooledBuffer> RentAsync(int lengthBytes, CancellationToken cancellationToken = default)
     {
         int sizeClass = ClassOf(lengthBytes);
@@ -85,12 +81,12 @@ public sealed class BufferPool
         List<(Waiter Waiter, PooledBuffer Buffer)>? served = null;
         lock (gate)
         {
-            lentBytes -= CostOf(buffer.SizeClass);
+            rentedBytes -= CostOf(buffer.SizeClass);
             idle[buffer.SizeClass].Push(buffer);
             while (waiters.TryPeek(out Waiter? next))
             {
-                PooledBuffer? taken = next.IsGone ? null : Take(next.SizeClass, next.LengthBytes);
-                if (taken is null && !next.IsGone)
+                PooledBuffer? taken = next.IsCancelled ? null : Take(next.SizeClass, next.LengthBytes);
+                if (taken is null && !next.IsCancelled)
                 {
                     break;
                 }
@@ -130,15 +126,15 @@ public sealed class BufferPool
             heldBytes += CostOf(sizeClass);
         }
 
-        lentBytes += CostOf(sizeClass);
-        buffer.Lend(lengthBytes);
+        rentedBytes += CostOf(sizeClass);
+        buffer.MarkRented(lengthBytes);
         return buffer;
     }
 
-    /// <summary>Gives idle buffers of any class back to the garbage collector, largest first, until the cost fits the limit.</summary>
+    /// <summary>Frees idle buffers, largest first, until the new one fits.</summary>
     private bool MakeRoom(long cost)
     {
-        if (lentBytes + cost > LimitBytes)
+        if (rentedBytes + cost > LimitBytes)
         {
             return false;
         }
@@ -179,7 +175,7 @@ public sealed class BufferPool
 
         public int LengthBytes { get; }
 
-        public bool IsGone => Task.IsCompleted;
+        public bool IsCancelled => Task.IsCompleted;
 
         public new bool TrySetResult(PooledBuffer buffer)
         {
@@ -189,16 +185,13 @@ public sealed class BufferPool
     }
 }
 
-/// <summary>
-/// A buffer of a <see cref="BufferPool"/>, lent to one owner until it disposes it. Dispose exactly once: afterwards the same object
-/// belongs to the next who rents. A second dispose while it lies idle throws.
-/// </summary>
+/// <summary>A rented buffer. Dispose it exactly once, because the pool reuses the object.</summary>
 public sealed class PooledBuffer : IMemoryOwner<byte>
 {
     private readonly BufferPool pool;
     private readonly byte[] pinned;
     private readonly int alignedStart;
-    private int lent;
+    private int rented;
 
     internal PooledBuffer(BufferPool pool, int sizeClass, int capacityBytes)
     {
@@ -211,8 +204,8 @@ public sealed class PooledBuffer : IMemoryOwner<byte>
 
     public int LengthBytes { get; private set; }
 
-    /// <summary>Exactly the length asked for, 4096-aligned, pinned.</summary>
-    public Memory<byte> Memory => Volatile.Read(ref lent) == 1
+    /// <summary>Has exactly the requested length.</summary>
+    public Memory<byte> Memory => Volatile.Read(ref rented) == 1
         ? pinned.AsMemory(alignedStart, LengthBytes)
         : throw new ObjectDisposedException(nameof(PooledBuffer));
 
@@ -222,20 +215,19 @@ public sealed class PooledBuffer : IMemoryOwner<byte>
 
     public void Dispose()
     {
-        if (Interlocked.Exchange(ref lent, 0) == 0)
+        if (Interlocked.Exchange(ref rented, 0) == 0)
         {
-            throw new InvalidOperationException("a buffer was given back twice");
+            throw new InvalidOperationException("a buffer was disposed twice");
         }
 
         pool.Return(this);
     }
 
-    internal void Lend(int lengthBytes)
+    internal void MarkRented(int lengthBytes)
     {
         LengthBytes = lengthBytes;
-        Volatile.Write(ref lent, 1);
+        Volatile.Write(ref rented, 1);
     }
 }
 
-/// <summary>A <see cref="BufferPool"/> has reached its limit, or was asked for more than it may ever hold.</summary>
 public sealed class BufferPoolExhaustedException(string message) : Exception(message);

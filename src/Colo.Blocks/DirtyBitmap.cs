@@ -4,17 +4,16 @@ using System.Numerics;
 namespace Colo.Blocks;
 
 /// <summary>
-/// One bit for each grain of a device. Memory is allocated only for the parts in which some grains are set and others are not: a bitmap of
-/// 1 TiB in grains of 4 KiB takes 64 KiB if all its grains are equal, and 32 MiB at most.
+/// One bit for each grain of a device. Memory is allocated only for the parts in which some grains are set and others are not: a bitmap
+/// of 1 TiB in grains of 4 KiB takes 64 KiB if all its grains are equal, and 32 MiB at most.
 /// </summary>
 /// <remarks>
-/// <para>Any thread may call any member at any time. Each word of 64 grains changes atomically and with a full fence: what was
-/// written to memory before a Set is seen by whoever sees the bit. A range over several words is not one atomic step: a reader
-/// beside it may see part of it.</para>
+/// <para>Thread-safe. Each word of 64 grains changes atomically and with a full fence, so a thread that sees a bit also sees the writes
+/// before its Set. A range over several words is not changed atomically.</para>
 /// <para>Readers take no lock. Changes take <see cref="gate"/>, because a part may be replaced while its words change.</para>
 /// <para>Rounding always errs towards set: <see cref="Set(BlockRange)"/> marks every grain it touches, <see cref="Clear(BlockRange)"/>
-/// only the grains it covers whole (the last grain ends with the device).</para>
-/// <para><see cref="CountSet"/> is exact once the calls that change bits have returned; beside them it may be off by theirs.</para>
+/// only the grains it covers completely (the last grain ends with the device).</para>
+/// <para><see cref="CountSet"/> is exact if no change is in progress.</para>
 /// </remarks>
 public sealed class DirtyBitmap
 {
@@ -35,8 +34,8 @@ public sealed class DirtyBitmap
     private readonly int grainShift;
     private long countSet;
 
-    /// <param name="lengthBytes">Of the device; 0 or more.</param>
-    /// <param name="grainBytes">Power of two.</param>
+    /// <param name="lengthBytes">The size of the device.</param>
+    /// <param name="grainBytes">A power of two.</param>
     public DirtyBitmap(long lengthBytes, int grainBytes)
     {
         GrainCount = CountGrains(lengthBytes, grainBytes);
@@ -54,10 +53,10 @@ public sealed class DirtyBitmap
 
     public long GrainCount { get; }
 
-    /// <summary>Grains set; kept, not counted.</summary>
+    /// <summary>Number of set grains. O(1).</summary>
     public long CountSet => Volatile.Read(ref countSet);
 
-    /// <summary>Bytes that the set grains cover at most: what a copy of them would move.</summary>
+    /// <summary>Upper bound of the bytes that the set grains cover.</summary>
     public long SetBytes => Math.Min(CountSet << grainShift, LengthBytes);
 
     /// <summary>Bytes of <see cref="CopyTo"/> for the whole bitmap.</summary>
@@ -73,7 +72,7 @@ public sealed class DirtyBitmap
         return range.IsEmpty ? 0 : SetGrains(range.Offset >> grainShift, ((range.End - 1) >> grainShift) + 1);
     }
 
-    /// <summary>Unmarks the grains that lie whole within <paramref name="range"/>; returns how many were marked.</summary>
+    /// <summary>Unmarks the grains that are completely inside <paramref name="range"/>; returns how many were marked.</summary>
     public long Clear(BlockRange range)
     {
         Require(range);
@@ -82,7 +81,6 @@ public sealed class DirtyBitmap
         return first < end ? Change(first, end, set: false) : 0;
     }
 
-    /// <summary>Unmarks all; returns how many were marked.</summary>
     public long ClearAll() => Change(0, GrainCount, set: false);
 
     public long SetAll() => SetGrains(0, GrainCount);
@@ -94,7 +92,7 @@ public sealed class DirtyBitmap
         return (ReadWord(grain / GrainsPerWord) >> (int)(grain % GrainsPerWord) & 1) != 0;
     }
 
-    /// <summary>True where every grain that <paramref name="range"/> touches is set (also for an empty range).</summary>
+    /// <summary>True if every grain that <paramref name="range"/> touches is set (also for an empty range).</summary>
     public bool IsAllSet(BlockRange range)
     {
         Require(range);
@@ -102,7 +100,7 @@ public sealed class DirtyBitmap
         return range.IsEmpty || NextGrain(range.Offset >> grainShift, set: false, giveUpAt: end) >= end;
     }
 
-    /// <summary>True where at least one grain that <paramref name="range"/> touches is set.</summary>
+    /// <summary>True if at least one grain that <paramref name="range"/> touches is set.</summary>
     public bool IsAnySet(BlockRange range)
     {
         Require(range);
@@ -111,8 +109,8 @@ public sealed class DirtyBitmap
     }
 
     /// <summary>
-    /// Finds the first run of set grains, at or behind the grain of <paramref name="fromOffsetBytes"/>. The run is whole grains, cut at
-    /// the device's end and at <paramref name="maxLengthBytes"/> (at least one grain). Going on from <c>run.End</c> visits every run.
+    /// Finds the first run of set grains, starting at the grain of <paramref name="fromOffsetBytes"/>. The run is clipped to the device
+    /// and to <paramref name="maxLengthBytes"/>, but has at least one grain.
     /// </summary>
     public bool TryFindSet(long fromOffsetBytes, out BlockRange run, long maxLengthBytes = long.MaxValue)
     {
@@ -127,7 +125,7 @@ public sealed class DirtyBitmap
         long limit = first + Math.Max(1, maxLengthBytes >> grainShift);
         long end = Math.Min(NextGrain(first, set: false, Math.Min(limit, GrainCount)), limit);
 
-        // A concurrent change may have taken the grain back; the run is then what was seen: that one grain.
+        // Another thread may have cleared the grain. Return it anyway.
         end = Math.Max(end, first + 1);
         run = BlockRange.FromTo(first << grainShift, Math.Min(end << grainShift, LengthBytes));
         return true;
@@ -144,7 +142,7 @@ public sealed class DirtyBitmap
         }
     }
 
-    /// <summary>Marks what <paramref name="other"/> has marked. Same length and grain.</summary>
+    /// <summary>Both bitmaps must have the same length and grain size.</summary>
     public void UnionWith(DirtyBitmap other)
     {
         if (other.LengthBytes != LengthBytes || other.GrainBytes != GrainBytes)
@@ -168,8 +166,8 @@ public sealed class DirtyBitmap
     }
 
     /// <summary>
-    /// Copies a piece of the stored form: <see cref="StoredBytes"/> bytes, little-endian, grain 0 in bit 0 of byte 0. Offset and length of the piece
-    /// are multiples of 8.
+    /// Copies a piece of the stored form: <see cref="StoredBytes"/> bytes, little-endian, grain 0 in bit 0 of byte 0. Offset and length
+    /// of the piece are multiples of 8.
     /// </summary>
     public void CopyTo(long storedOffset, Span<byte> destination)
     {
@@ -180,7 +178,7 @@ public sealed class DirtyBitmap
         }
     }
 
-    /// <summary>Marks what a piece of the stored form has marked, as <see cref="CopyTo"/> wrote it. Bits past the end are ignored.</summary>
+    /// <summary>Sets the bits of a piece that <see cref="CopyTo"/> wrote. Ignores bits past the end.</summary>
     public void UnionWith(long storedOffset, ReadOnlySpan<byte> stored)
     {
         RequireStored(storedOffset, stored.Length);
@@ -189,7 +187,8 @@ public sealed class DirtyBitmap
             for (int at = 0; at < stored.Length; at += sizeof(long))
             {
                 long index = (storedOffset + at) / sizeof(long);
-                ChangeWord(index, BinaryPrimitives.ReadInt64LittleEndian(stored[at..]) & Mask(index * GrainsPerWord, GrainCount), set: true);
+                ChangeWord(
+                    index, BinaryPrimitives.ReadInt64LittleEndian(stored[at..]) & Mask(index * GrainsPerWord, GrainCount), set: true);
             }
         }
     }
@@ -207,8 +206,9 @@ public sealed class DirtyBitmap
 
     private static long CountWords(long grainCount) => (grainCount + GrainsPerWord - 1) / GrainsPerWord;
 
-    /// <summary>The first grain at or behind <paramref name="grain"/> in the wanted state; GrainCount, or
-    /// <paramref name="giveUpAt"/> or more, where there is none.</summary>
+    /// <summary>
+    /// Finds the next grain in the given state. If there is none, returns GrainCount or at least <paramref name="giveUpAt"/>.
+    /// </summary>
     private long NextGrain(long grain, bool set, long giveUpAt = long.MaxValue)
     {
         giveUpAt = Math.Min(giveUpAt, GrainCount);
@@ -236,7 +236,7 @@ public sealed class DirtyBitmap
 
     private long ReadWord(long index) => Volatile.Read(ref Volatile.Read(ref parts[index / WordsPerPart])[index % WordsPerPart]);
 
-    /// <summary>Usually the grains are set already. That is found out without the lock.</summary>
+    /// <summary>Checks without the lock first, because the grains are usually set already.</summary>
     private long SetGrains(long first, long end) => NextGrain(first, set: false, giveUpAt: end) >= end ? 0 : Change(first, end, set: true);
 
     /// <summary>Sets or clears the grains of [first, end); returns how many changed.</summary>
@@ -307,7 +307,7 @@ public sealed class DirtyBitmap
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lengthBytes, StoredBytes - storedOffset);
         if (storedOffset % sizeof(long) != 0 || lengthBytes % sizeof(long) != 0)
         {
-            throw new ArgumentException("whole words of 8 bytes", nameof(storedOffset));
+            throw new ArgumentException("offset and length must be multiples of 8", nameof(storedOffset));
         }
     }
 }

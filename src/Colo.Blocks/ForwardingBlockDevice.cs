@@ -1,9 +1,5 @@
 namespace Colo.Blocks;
 
-/// <summary>
-/// A device that hands each request to another as it is, for those that add something beside the requests. Adds nothing to a request:
-/// the answer is the other device's own task. Disposing it disposes the other, unless a subclass says otherwise.
-/// </summary>
 public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
 {
     public long LengthBytes => inner.LengthBytes;
@@ -18,7 +14,8 @@ public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         inner.WriteZeroesAsync(range, flags);
 
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => inner.DiscardAsync(range, flags);
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        inner.DiscardAsync(range, flags);
 
     public ValueTask<BlockStatus> FlushAsync() => inner.FlushAsync();
 

@@ -1,18 +1,15 @@
 namespace Colo.Blocks;
 
-/// <summary>
-/// A disk: a fixed run of bytes that is read, written, zeroed, discarded and flushed. The one contract that every room of the
-/// data plane serves and uses.
-/// </summary>
+/// <summary>A disk of fixed size. All projects of the data plane implement or use this interface.</summary>
 /// <remarks>
-/// <para>Requests may overlap in time, from any thread. A request that the device can answer at once completes synchronously;
-/// this is the usual case and allocates nothing. Continuations may run on the device's own thread and must not block it.</para>
-/// <para>The caller keeps a buffer unchanged and alive until the request's task ends. There is no cancellation of one request:
-/// disposing the device answers what is pending with <see cref="BlockStatus.Shutdown"/>.</para>
-/// <para>Ranges past the end are refused by the callee: <see cref="BlockStatus.NoSpace"/> for write and zero,
-/// <see cref="BlockStatus.InvalidArgument"/> for the rest (NBD proto.md). Failures of the medium are a status, not an exception.</para>
-/// <para>A completed write is visible to every later read; it is durable after a later flush, or at once with FUA. The order of two
-/// overlapping requests in flight at the same time is not defined.</para>
+/// <para>Thread-safe. Requests usually complete synchronously and do not allocate. Continuations may run on the device's thread and must
+/// not block it.</para>
+/// <para>The caller must not touch a buffer until its request completes. A single request cannot be cancelled. Disposing the device fails
+/// pending requests with <see cref="BlockStatus.Shutdown"/>.</para>
+/// <para>Errors are returned, not thrown. A range past the end fails with <see cref="BlockStatus.NoSpace"/> for write and write-zeroes,
+/// otherwise with <see cref="BlockStatus.InvalidArgument"/> (NBD proto.md).</para>
+/// <para>A completed write is visible to every later read. It is durable after a later flush, or immediately with FUA. The order of
+/// concurrent overlapping requests is undefined.</para>
 /// </remarks>
 public interface IBlockDevice : IAsyncDisposable
 {
@@ -24,26 +21,23 @@ public interface IBlockDevice : IAsyncDisposable
 
     ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None);
 
-    /// <summary>Makes the range read as zeroes. Cheap for any length where <see cref="DeviceCapabilities.CanZeroFast"/>.</summary>
+    /// <summary>Makes the range read as zeroes. Cheap for any length if <see cref="DeviceCapabilities.CanZeroFast"/>.</summary>
     ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None);
 
     /// <summary>A hint that the content is no longer needed; reads afterwards give the old bytes or zeroes.</summary>
     ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None);
 
-    /// <summary>Every write completed before this call is on stable storage when it answers Ok (fdatasync).</summary>
+    /// <summary>Makes all previously completed writes durable (fdatasync).</summary>
     ValueTask<BlockStatus> FlushAsync();
 
     /// <summary>
-    /// Appends the kinds of a prefix of <paramref name="range"/> to <paramref name="extents"/>: in order, without gaps, from its
-    /// start, at least one and at most <paramref name="maxExtents"/> extents, never past the end of the range.
+    /// Appends 1 to <paramref name="maxExtents"/> contiguous extents. They start at the start of <paramref name="range"/> and never
+    /// exceed it, but may cover only a part of it.
     /// </summary>
     ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue);
 }
 
-/// <summary>
-/// How a block request ended. Values are Linux errno numbers, and at the same time the ones NBD puts on the wire
-/// (NBD proto.md, "Error values"). An error is an expected outcome: it is returned, never thrown, on the I/O path.
-/// </summary>
+/// <summary>The result of a block request. The values are Linux errno numbers, which NBD also uses (proto.md, "Error values").</summary>
 public enum BlockStatus
 {
     Ok = 0,
@@ -51,7 +45,7 @@ public enum BlockStatus
     /// <summary>EPERM: the device is read-only.</summary>
     NotPermitted = 1,
 
-    /// <summary>EIO: the medium, or the way to it, failed.</summary>
+    /// <summary>EIO: the disk or the connection to it failed.</summary>
     IoError = 5,
 
     /// <summary>ENOMEM.</summary>
@@ -79,7 +73,7 @@ public enum RequestFlags
 {
     None = 0,
 
-    /// <summary>FUA: answered only when this request's data is on stable storage.</summary>
+    /// <summary>FUA: the request completes only when its data is durable.</summary>
     ForceUnitAccess = 1 << 0,
 
     /// <summary>Write zeroes: the range may become a hole (absence of NBD's NO_HOLE).</summary>
@@ -90,13 +84,11 @@ public enum RequestFlags
     FastOnly = 1 << 2,
 }
 
-/// <summary>
-/// What a device can do, apart from the device itself: fixed while it is open, read once by whoever serves it.
-/// </summary>
-/// <param name="IsReadOnly">Writes answer <see cref="BlockStatus.NotPermitted"/>.</param>
-/// <param name="CanDiscard">Discard frees space; otherwise it is answered Ok and does nothing.</param>
+/// <summary>Constant while the device is open.</summary>
+/// <param name="IsReadOnly">Writes fail with <see cref="BlockStatus.NotPermitted"/>.</param>
+/// <param name="CanDiscard">Discard frees space; otherwise it succeeds and does nothing.</param>
 /// <param name="CanZeroFast">Write zeroes with <see cref="RequestFlags.FastOnly"/> can succeed.</param>
-/// <param name="FlushCoversAll">A flush covers every write answered before it, whoever sent it (NBD's CAN_MULTI_CONN).</param>
+/// <param name="FlushCoversAll">A flush covers the completed writes of all clients (NBD's CAN_MULTI_CONN).</param>
 /// <param name="MinimumBlockBytes">Power of two; every offset and length must be a multiple.</param>
 /// <param name="PreferredBlockBytes">Power of two; smaller requests cost a read-modify-write.</param>
 public sealed record DeviceCapabilities(
@@ -107,7 +99,7 @@ public sealed record DeviceCapabilities(
     int MinimumBlockBytes = 1,
     int PreferredBlockBytes = 4096);
 
-/// <summary>What is known of a run of bytes; the bits are NBD's base:allocation (proto.md).</summary>
+/// <summary>The bits of NBD's base:allocation (proto.md).</summary>
 [Flags]
 public enum ExtentKind
 {
@@ -120,26 +112,22 @@ public enum ExtentKind
     Zero = 2,
 }
 
-/// <summary>One run of equal kind.</summary>
 public readonly record struct BlockExtent(BlockRange Range, ExtentKind Kind);
 
-/// <summary>What callers of a device write again and again: the contract's checks, and calls that throw for set-up code.</summary>
 public static class BlockDeviceExtensions
 {
-    /// <summary>True where every byte is zero; reads a vector at a time and stops at the first that is not.</summary>
     public static bool IsAllZero(this ReadOnlySpan<byte> bytes) => !bytes.ContainsAnyExcept((byte)0);
 
     public static bool IsAllZero(this Span<byte> bytes) => IsAllZero((ReadOnlySpan<byte>)bytes);
 
-    /// <summary>How the contract refuses a read, discard or status query; Ok where it is well-formed.</summary>
+    /// <summary>Validates a read or an extents query. Returns Ok or the error that <see cref="IBlockDevice"/> specifies.</summary>
     public static BlockStatus CheckRead(this IBlockDevice device, long offsetBytes, long lengthBytes) =>
         Check(device, offsetBytes, lengthBytes, BlockStatus.InvalidArgument);
 
-    /// <summary>How the contract refuses a write or write-zeroes; Ok where it is well-formed.</summary>
+    /// <summary>Validates a write or write-zeroes request.</summary>
     public static BlockStatus CheckWrite(this IBlockDevice device, long offsetBytes, long lengthBytes) =>
         device.Capabilities.IsReadOnly ? BlockStatus.NotPermitted : Check(device, offsetBytes, lengthBytes, BlockStatus.NoSpace);
 
-    /// <summary>How the contract refuses a discard; Ok where it is well-formed.</summary>
     public static BlockStatus CheckDiscard(this IBlockDevice device, long offsetBytes, long lengthBytes) =>
         device.Capabilities.IsReadOnly
             ? BlockStatus.NotPermitted
@@ -162,7 +150,7 @@ public static class BlockDeviceExtensions
     }
 }
 
-/// <summary>A request failed where the caller has no use for a status (set-up, tests).</summary>
+/// <summary>A request failed in code that cannot return a status.</summary>
 public sealed class BlockIoException(BlockStatus status, string request, BlockRange range)
     : IOException($"{request} of {range}: {status}")
 {

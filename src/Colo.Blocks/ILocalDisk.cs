@@ -3,7 +3,9 @@ namespace Colo.Blocks;
 /// <summary>A disk of this machine that this process has open.</summary>
 public interface ILocalDisk : IBlockDevice
 {
-    /// <summary>The first flush that failed; Ok if none did. Linux reports a lost page only once, so later flushes fail as well until the disk is
-    /// opened again.</summary>
+    /// <summary>
+    /// The first flush that failed; Ok if none did. Linux reports a lost page only once, so later flushes fail as well until the disk is
+    /// opened again.
+    /// </summary>
     BlockStatus FlushFailure { get; }
 }

@@ -1,8 +1,9 @@
 namespace Colo.Blocks;
 
 /// <summary>
-/// One layer of a copy-on-write chain (a qcow2 image), without the layers below it. A grain that this layer does not hold reads as zeroes, and
-/// <see cref="IBlockDevice.GetExtentsAsync"/> reports it as <see cref="ExtentKind.Hole"/>. A grain that it holds is Data, or Zero without Hole.
+/// One layer of a copy-on-write chain (a qcow2 image), without the layers below it. A grain that this layer does not hold reads as
+/// zeroes, and <see cref="IBlockDevice.GetExtentsAsync"/> reports it as <see cref="ExtentKind.Hole"/>. A grain that it holds is Data, or
+/// Zero without Hole.
 /// </summary>
 /// <remarks>A completed write survives SIGKILL, because the mapping is in the file and not only in this process.</remarks>
 public interface IOverlayDevice : IBlockDevice

@@ -1,18 +1,17 @@
 namespace Colo.Blocks;
 
-/// <summary>Something that gathers work (requests or replies) and sends it in one go.</summary>
+/// <summary>Buffers requests or replies and sends them together.</summary>
 public interface IBatchSink
 {
-    /// <summary>Sends what was gathered. Called once for each batch that asked for it; must not throw.</summary>
+    /// <summary>Sends the buffered data. Must not throw.</summary>
     void FlushBatch();
 }
 
 /// <summary>
-/// The requests that one thread handles in one go, as Linux's block plug: whoever reads a burst of requests (or replies) opens a
-/// batch, handles each, and ends the batch; whoever buffers on the way asks by <see cref="Defer"/> to be flushed at that end, so
-/// that a burst leaves in one send. Outside a batch, Defer flushes at once.
+/// Combines the sends of one thread, like block plugging in Linux. A receiver opens a batch around a burst of requests or replies. Each
+/// sink calls <see cref="Defer"/> and is flushed when the batch ends.
 /// </summary>
-/// <remarks>A batch belongs to its thread; open it around synchronous code only, never across an await.</remarks>
+/// <remarks>A batch is thread-local. Never keep it open across an await.</remarks>
 public static class IoBatch
 {
     [ThreadStatic]
@@ -28,7 +27,7 @@ public static class IoBatch
         return default;
     }
 
-    /// <summary>Has <paramref name="sink"/> flushed at the end of this thread's batch, once; at once where there is no batch.</summary>
+    /// <summary>Flushes <paramref name="sink"/> once at the end of this thread's batch, or immediately if there is no batch.</summary>
     public static void Defer(IBatchSink sink)
     {
         if (depth == 0)
@@ -57,7 +56,7 @@ public static class IoBatch
             return;
         }
 
-        // A flush may defer again, itself included (a reply completes a request whose own reply waits elsewhere).
+        // A flush may complete requests and so defer more sinks, including itself.
         while (sinks.Count > 0)
         {
             IBatchSink sink = sinks[0];

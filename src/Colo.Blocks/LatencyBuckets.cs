@@ -2,12 +2,12 @@ using System.Numerics;
 
 namespace Colo.Blocks;
 
-/// <summary>How long requests took, by powers of two of a microsecond: one addition a request, and no more to keep than an array.</summary>
+/// <summary>The buckets of a latency histogram.</summary>
 public static class LatencyBuckets
 {
     public const int Count = 24;
 
-    /// <summary>Of all buckets but the last, which is open: 1 us, 2 us, 4 us ... about 4 s.</summary>
+    /// <summary>1 us, 2 us, 4 us ... about 4 s. The last bucket has no bound.</summary>
     public static IReadOnlyList<TimeSpan> UpperBounds { get; } =
         Enumerable.Range(0, Count - 1).Select(i => TimeSpan.FromMicroseconds(1L << i)).ToArray();
 

@@ -3,14 +3,13 @@ using System.Threading.Tasks.Sources;
 namespace Colo.Blocks;
 
 /// <summary>
-/// Exclusive byte ranges of one device: serialises overlapping requests and lets all others pass. Overlapping acquirers are served in
-/// order of arrival; nobody overtakes, also not a small range that would fit past a waiting large one it overlaps.
+/// An exclusive lock on byte ranges. Overlapping ranges are granted in FIFO order, so small requests cannot starve a large one.
 /// </summary>
 /// <remarks>
-/// <para>A free range is acquired synchronously and without allocation. A waiter continues on the thread pool: it depends neither on what the
-/// releasing thread does next nor on what another waiter does.</para>
-/// <para>Cost is linear in the ranges held and waiting: meant for requests in flight (hundreds), not for long-lived reservations.</para>
-/// <para>Acquiring a second range while holding one that overlaps it waits for ever; that is the caller's bug.</para>
+/// <para>A free range is acquired synchronously and without allocation. Waiters continue on the thread pool, independently of the
+/// releasing thread.</para>
+/// <para>The cost is linear in the number of held and waiting ranges, which suits a few hundred requests in flight. The lock is not
+/// reentrant.</para>
 /// </remarks>
 public sealed class RangeLock
 {
@@ -19,7 +18,7 @@ public sealed class RangeLock
     private Entry? last;
     private Entry? spare;
 
-    /// <summary>Waits until no earlier acquirer of an overlapping range is left. Dispose what it gives, exactly once.</summary>
+    /// <summary>Dispose the result exactly once to release the range.</summary>
     public ValueTask<Held> AcquireAsync(BlockRange range)
     {
         lock (gate)
@@ -29,7 +28,7 @@ public sealed class RangeLock
         }
     }
 
-    /// <summary>Acquires without waiting; false where an overlapping range is held or waited for.</summary>
+    /// <summary>Returns false if an overlapping range is held or waited for.</summary>
     public bool TryAcquire(BlockRange range, out Held held)
     {
         lock (gate)
@@ -128,7 +127,6 @@ public sealed class RangeLock
         spare = entry;
     }
 
-    /// <summary>A range held; dispose releases it, once.</summary>
     public readonly struct Held : IDisposable
     {
         private readonly Entry? entry;

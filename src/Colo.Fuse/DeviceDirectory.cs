@@ -8,13 +8,13 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Fuse;
 
 /// <summary>
-/// Disks of this process as block devices of the machine. Each has a link in a directory. A device outlives the process: its users wait until the next process
-/// attaches the same disk under the same name.
+/// Exposes disks as block devices of the node. Each has a link in a directory. A device outlives the process: its users wait until the
+/// next process attaches the same disk under the same name.
 /// </summary>
-/// <remarks>Calls for one name must follow each other. No other process may use the directory at the same time.</remarks>
+/// <remarks>Calls for one name must not overlap. No other process may use the directory at the same time.</remarks>
 public sealed class DeviceDirectory
 {
-    /// <summary>Before the name of a link that was not published yet. No volume has such a name.</summary>
+    /// <summary>Prefix of a link that was not published yet. No volume has such a name.</summary>
     private const string Unpublished = ".";
 
     private readonly string path;
@@ -24,10 +24,8 @@ public sealed class DeviceDirectory
 
     private DeviceDirectory(string path, KeeperClient keeper, ILogger log) => (this.path, this.keeper, this.log) = (path, keeper, log);
 
-    /// <summary>Waits until a former process that used the same keeper has died.</summary>
-    /// <param name="path">Is created.</param>
-    /// <param name="keeperSocket">Of colo-keeper. It may be started later.</param>
-    /// <param name="log">For what an administrator should know.</param>
+    /// <summary>Creates the directory. Waits until the previous process that used the same keeper has exited.</summary>
+    /// <param name="keeperSocket">The socket of colo-keeper, which may start later.</param>
     /// <exception cref="IOException">The directory cannot be created.</exception>
     public static async Task<DeviceDirectory> OpenAsync(string path, string keeperSocket, ILogger log)
     {
@@ -36,22 +34,22 @@ public sealed class DeviceDirectory
     }
 
     /// <summary>Makes the disk a block device, or serves the one that a former process made for it.</summary>
-    /// <param name="name">Of the link. At most <see cref="DescriptorSocket.MaxNameBytes"/> in UTF-8.</param>
+    /// <param name="name">The name of the link. At most <see cref="DescriptorSocket.MaxNameBytes"/> in UTF-8.</param>
     /// <param name="disk">Not owned.</param>
     /// <returns>The path of the link.</returns>
-    /// <exception cref="IOException">This machine has no FUSE or no loop devices, or this process may not use them. Or a device of this name was detached and
-    /// programs still use it.</exception>
+    /// <exception cref="IOException">This machine has no FUSE or no loop devices, or this process may not use them. Or a device of this
+    /// name was detached and programs still use it.</exception>
     public Task<string> AttachAsync(string name, IBlockDevice disk) => FileThread.RunAsync(() => Attach(name, disk));
 
     /// <summary>Removes the link, and the device as soon as no program uses it any more.</summary>
-    /// <returns>Ends when the device is gone.</returns>
+    /// <returns>Completes when the device is gone.</returns>
     public async Task DetachAsync(string name)
     {
         if (served.TryGetValue(name, out (ServedDevice Device, Task Closed) entry))
         {
             File.Delete(LinkOf(name));
 
-            // An administrator may have been quicker, and the loop device may have its next user.
+            // An administrator may have detached the loop device, and another program may be using it now.
             if (IsOurs(entry.Device.Loop, name))
             {
                 await FileThread.RunAsync(entry.Device.Loop.Detach);
@@ -61,14 +59,16 @@ public sealed class DeviceDirectory
         }
         else
         {
-            // No process serves what the former one left. Its users get I/O errors when the last descriptor is closed.
+            // The device of the previous process was not resumed. Its users get I/O errors when the last descriptor is closed.
             keeper.Release(name);
             await FileThread.RunAsync(() => DetachLost(name));
         }
     }
 
-    /// <summary>Call this before the process ends in an orderly way. From now on, requests do not reach the disk but wait for the next process.</summary>
-    /// <returns>Ends when the disk has executed the requests that reached it.</returns>
+    /// <summary>
+    /// Call this before the process ends in an orderly way. From now on, requests do not reach the disk but wait for the next process.
+    /// </summary>
+    /// <returns>Completes when the disk has executed the requests that reached it.</returns>
     public Task SuspendAsync(string name) =>
         served.TryGetValue(name, out (ServedDevice Device, Task Closed) entry) ? entry.Device.Server.SuspendAsync() : Task.CompletedTask;
 
@@ -116,7 +116,9 @@ public sealed class DeviceDirectory
         return device;
     }
 
-    /// <summary>The link is written before the file is attached. So the next process finds the loop device of one that was killed in between.</summary>
+    /// <summary>
+    /// The link is written before the file is attached. So the next process finds the loop device of one that was killed in between.
+    /// </summary>
     private void Announce(string name, LoopDevice loop)
     {
         string link = LinkOf(Unpublished + name);
@@ -131,7 +133,8 @@ public sealed class DeviceDirectory
         {
             const string Prefix = "/dev/loop";
             if (new FileInfo(link).LinkTarget is { } target && target.StartsWith(Prefix, StringComparison.Ordinal)
-                && int.TryParse(target.AsSpan(Prefix.Length), CultureInfo.InvariantCulture, out int number) && IsOurs(new LoopDevice(number), name))
+                && int.TryParse(target.AsSpan(Prefix.Length), CultureInfo.InvariantCulture, out int number)
+                    && IsOurs(new LoopDevice(number), name))
             {
                 log.Lost(name, target);
                 new LoopDevice(number).Detach();
@@ -147,7 +150,7 @@ public sealed class DeviceDirectory
     {
         await device.Server.Ended;
 
-        // Somebody else may have detached the loop device. The link must not lead to its next user.
+        // An administrator may have detached the loop device. Remove the link before the device is reused.
         File.Delete(LinkOf(name));
         keeper.Release(name);
         device.Dispose();

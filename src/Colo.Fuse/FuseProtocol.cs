@@ -7,15 +7,15 @@ internal static class FuseProtocol
 {
     public const uint Major = 7;
 
-    /// <summary>The newest version of which this program uses anything: FOPEN_PARALLEL_DIRECT_WRITES. An older kernel ignores it.</summary>
+    /// <summary>The version that added FOPEN_PARALLEL_DIRECT_WRITES. Older kernels ignore that flag.</summary>
     public const uint Minor = 36;
 
     public const ulong RootNode = 1;
 
-    /// <summary>Numbers of nodes are constants, so that they mean the same to the next process.</summary>
+    /// <summary>Node IDs are constant, so that they stay valid in the next process.</summary>
     public const ulong FileNode = 2;
 
-    /// <summary>fuse_in_header and fuse_write_in: what stands before the data of a write.</summary>
+    /// <summary>Size of fuse_in_header plus fuse_write_in.</summary>
     public const int WriteHeaderBytes = 80;
 
     public const uint FALLOC_FL_KEEP_SIZE = 1;
@@ -43,7 +43,7 @@ internal enum Opcode : uint
 [Flags]
 internal enum InitFlags : uint
 {
-    /// <summary>Direct reads and writes of one caller are under way at the same time.</summary>
+    /// <summary>Allows concurrent direct I/O from one caller.</summary>
     AsyncDio = 1 << 15,
 }
 

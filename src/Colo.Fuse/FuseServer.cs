@@ -9,7 +9,9 @@ namespace Colo.Fuse;
 /// <summary>Serves one disk as the only file of a FUSE file system.</summary>
 internal sealed class FuseServer
 {
-    /// <summary>Requests that the kernel sends without waiting for answers, which direct I/O of a loop device are. Its default of 12 throttles a virtual disk.</summary>
+    /// <summary>
+    /// Maximum number of asynchronous requests, such as the direct I/O of a loop device. The default of 12 throttles a disk.
+    /// </summary>
     private const ushort MaxBackground = 256;
 
     private const ushort CongestionThreshold = MaxBackground * 3 / 4;
@@ -31,41 +33,42 @@ internal sealed class FuseServer
     private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource suspended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int readers;
-    private int underWay;
+    private int inFlight;
     private volatile bool isSuspended;
     private volatile bool hasWritten;
 
-    /// <param name="fileName">Of the only file.</param>
     /// <param name="disk">Not owned.</param>
-    /// <param name="channels">Each gets a thread that reads it.</param>
-    /// <param name="memory">Of the requests, perhaps with some that a former process has left.</param>
-    /// <param name="isNew">No former process has served it.</param>
-    /// <param name="log">For errors of the disk's code.</param>
-    public FuseServer(string fileName, IBlockDevice disk, IReadOnlyList<FuseChannel> channels, RequestMemory memory, bool isNew, ILogger log)
+    /// <param name="channels">Each channel gets a reader thread.</param>
+    /// <param name="memory">May contain requests of the previous process.</param>
+    /// <param name="isNew">True if no process has served this file system before.</param>
+    public FuseServer(
+        string fileName, IBlockDevice disk, IReadOnlyList<FuseChannel> channels, RequestMemory memory, bool isNew, ILogger log)
     {
         (this.fileName, this.disk, this.log, hasWritten) = (fileName, disk, log, !isNew);
         queues = [.. channels.Select((channel, index) => CreateQueue(channel, [.. memory.SlotsOf(index)]))];
         readers = queues.Length;
     }
 
-    /// <summary>Ends when the file system has ended and the disk has executed all requests.</summary>
+    /// <summary>Completes when the file system has ended and the disk has executed all requests.</summary>
     public Task Ended => ended.Task;
 
-    /// <summary>Executes what a former process has left, then reads requests. Returns at once.</summary>
+    /// <summary>Replays the requests of the previous process, then reads new ones. Does not block.</summary>
     public void Start() => StartThread(Recover);
 
-    /// <summary>Leaves the requests that arrive from now on in their slots, for the next process. Ends when the disk has executed the others.</summary>
+    /// <summary>
+    /// Leaves the requests that arrive from now on in their slots, for the next process. Completes when the disk has executed the others.
+    /// </summary>
     public Task SuspendAsync()
     {
         isSuspended = true;
-        Interlocked.Increment(ref underWay);
+        Interlocked.Increment(ref inFlight);
         EndRequest();
         return suspended.Task;
     }
 
     internal void Complete(RequestSlot slot, BlockStatus status)
     {
-        // The owner need not wait until the disk has executed everything. What it then refuses is left to the next process too.
+        // The owner may close the disk while requests are pending. Leave those that fail with Shutdown to the next process.
         if (!isSuspended || status != BlockStatus.Shutdown)
         {
             Answer(slot, status);
@@ -103,7 +106,7 @@ internal sealed class FuseServer
 
     private void EndRequest()
     {
-        if (Interlocked.Decrement(ref underWay) == 0 && isSuspended)
+        if (Interlocked.Decrement(ref inFlight) == 0 && isSuspended)
         {
             suspended.TrySetResult();
         }
@@ -129,8 +132,8 @@ internal sealed class FuseServer
     }
 
     /// <summary>
-    /// The former process may have executed and answered a request without emptying its slot. Its caller may have written newer data since, so such a request
-    /// must not be executed again.
+    /// The former process may have executed and answered a request without emptying its slot. Its caller may have written newer data
+    /// since, so such a request must not be executed again.
     /// </summary>
     private void Recover()
     {
@@ -176,7 +179,7 @@ internal sealed class FuseServer
 
     private void Serve(RequestSlot slot)
     {
-        Interlocked.Increment(ref underWay);
+        Interlocked.Increment(ref inFlight);
         if (isSuspended)
         {
             EndRequest();
@@ -209,7 +212,8 @@ internal sealed class FuseServer
                 slot.Answer(new OpenOut { Flags = OpenFlags.DirectIo | OpenFlags.NoFlush | OpenFlags.ParallelDirectWrites });
                 break;
             case Opcode.StatFs:
-                slot.Answer(new StatFsOut { BlockBytes = BlockBytes, FragmentBytes = BlockBytes, NameBytes = DescriptorSocket.MaxNameBytes });
+                slot.Answer(
+                    new StatFsOut { BlockBytes = BlockBytes, FragmentBytes = BlockBytes, NameBytes = DescriptorSocket.MaxNameBytes });
                 break;
             case Opcode.Release:
                 slot.Answer(0);
@@ -256,7 +260,9 @@ internal sealed class FuseServer
         }
     }
 
-    /// <summary>The kernel discards by punching a hole, which must read as zeroes. It writes zeroes itself if the disk cannot do that fast.</summary>
+    /// <summary>
+    /// The kernel discards by punching a hole, which must read as zeroes. It writes zeroes itself if the disk cannot do that fast.
+    /// </summary>
     private ValueTask<BlockStatus> Allocate(FAllocateIn request)
     {
         BlockRange range = new(request.OffsetBytes, request.LengthBytes);
@@ -282,7 +288,7 @@ internal sealed class FuseServer
         TimeGranularity = 1,
     };
 
-    /// <summary>They are valid for no time, so that the kernel asks again after the disk has grown.</summary>
+    /// <summary>The kernel does not cache the attributes, so it sees when the disk has grown.</summary>
     private Attributes AttributesOf(ulong node) => node == FuseProtocol.FileNode
         ? new Attributes { Inode = node, Mode = FileMode, Links = 1, LengthBytes = disk.LengthBytes, BlockBytes = BlockBytes }
         : new Attributes { Inode = node, Mode = DirectoryMode, Links = 2, BlockBytes = BlockBytes };

@@ -5,10 +5,10 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Fuse;
 
 /// <summary>
-/// The connection to colo-keeper. The keeper passes on what the former agent left, and then holds duplicates of what it is given here. If the keeper dies, the
-/// next one is given everything.
+/// The connection to colo-keeper. Receives the descriptors of the previous agent and stores new ones. Sends all descriptors again if the
+/// keeper restarts.
 /// </summary>
-/// <remarks>The connection lives as long as the process: its end tells the keeper that the process is dead.</remarks>
+/// <remarks>The connection must stay open, because the keeper treats its end as the death of this process.</remarks>
 internal sealed class KeeperClient
 {
     private static readonly TimeSpan ReconnectInterval = TimeSpan.FromSeconds(1);
@@ -22,7 +22,10 @@ internal sealed class KeeperClient
 
     private KeeperClient(string path, ILogger log) => (this.path, this.log) = (path, log);
 
-    /// <summary>Waits until the former agent has died. If no keeper listens, there is nothing to take over, and the client looks for one in the background.</summary>
+    /// <summary>
+    /// Waits until the former agent has died. If no keeper listens, there is nothing to take over, and the client looks for one in the
+    /// background.
+    /// </summary>
     public static async Task<KeeperClient> ConnectAsync(string path, ILogger log)
     {
         KeeperClient client = new(path, log);
@@ -31,7 +34,6 @@ internal sealed class KeeperClient
         return client;
     }
 
-    /// <summary>The descriptors with this name. Null: there are none.</summary>
     public NamedDescriptors? Find(string name)
     {
         lock (gate)
@@ -40,8 +42,7 @@ internal sealed class KeeperClient
         }
     }
 
-    /// <summary>From when this returns, the descriptors outlive the process, if a keeper is there.</summary>
-    /// <param name="descriptors">Owned.</param>
+    /// <summary>Takes ownership of the descriptors. If a keeper is connected, they outlive this process.</summary>
     public void Hold(NamedDescriptors descriptors)
     {
         lock (gate)
@@ -136,7 +137,7 @@ internal sealed class KeeperClient
         }
         catch (IOException)
         {
-            // The keeper has ended. The next one is given everything.
+            // The keeper has exited. The next one receives all descriptors.
         }
     }
 }

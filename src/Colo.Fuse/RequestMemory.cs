@@ -5,19 +5,21 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Fuse;
 
 /// <summary>
-/// The memory into which the requests of one file system are read. The keeper holds its file, so the next process finds there what the former one had read and
-/// not answered. The first page says how the rest is divided, which the next version of this program must still understand.
+/// Shared memory for the requests of one file system. The keeper holds its descriptor, so the next process finds the unanswered requests.
+/// The first page describes the layout and must stay readable for later versions.
 /// </summary>
 internal sealed class RequestMemory : IDisposable
 {
     /// <summary>The longest read or write. The kernel splits longer ones.</summary>
     public const int MaxTransferBytes = 128 << 10;
 
-    /// <summary>Each has a thread that reads it. Two are enough for 65,000 writes a second.</summary>
+    /// <summary>Number of reader threads. Two are enough for 65,000 writes per second.</summary>
     public const int Channels = 2;
 
-    /// <summary>Requests that are under way at the same time; more wait in the kernel. This is a usual queue depth of a virtual disk, and takes 4 MiB of memory for
-    /// each volume.</summary>
+    /// <summary>
+    /// Maximum number of requests in flight. Further requests wait in the kernel. This is a usual queue depth of a virtual disk, and
+    /// takes 4 MiB of memory for each volume.
+    /// </summary>
     public const int MaxRequests = 32;
 
     private const int PageBytes = 4096;
@@ -43,7 +45,6 @@ internal sealed class RequestMemory : IDisposable
 
     public SafeFileHandle File => memory.File;
 
-    /// <summary>The loop device above the file.</summary>
     public LoopDevice Loop
     {
         get => new(Layout.LoopNumber);
@@ -60,13 +61,16 @@ internal sealed class RequestMemory : IDisposable
         return created;
     }
 
-    /// <summary>The slots of a channel. The data of a write begins on a page boundary, as O_DIRECT needs it; the headers end there.</summary>
+    /// <summary>
+    /// The slots of a channel. The data of a write begins on a page boundary, as O_DIRECT needs it; the headers end there.
+    /// </summary>
     public IEnumerable<Memory<byte>> SlotsOf(int channel)
     {
         Header layout = Layout;
         int slotBytes = PageBytes + layout.MaxTransferBytes;
         return Enumerable.Range(channel * layout.SlotsPerChannel, layout.SlotsPerChannel).Select(slot => memory.Memory.Slice(
-            PageBytes + (slot * slotBytes) + PageBytes - FuseProtocol.WriteHeaderBytes, FuseProtocol.WriteHeaderBytes + layout.MaxTransferBytes));
+            PageBytes + (slot * slotBytes) + PageBytes - FuseProtocol.WriteHeaderBytes,
+            FuseProtocol.WriteHeaderBytes + layout.MaxTransferBytes));
     }
 
     public void Dispose() => ((IDisposable)memory).Dispose();

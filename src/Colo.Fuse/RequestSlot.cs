@@ -6,8 +6,9 @@ using Colo.Linux.Devices;
 namespace Colo.Fuse;
 
 /// <summary>
-/// Holds one request, from before it is read until after it is answered. A length of 0 means that the slot is empty. The order is: execute, answer, empty the
-/// slot. So a process that finds a request here either executes it again, or learns from the kernel that it was answered.
+/// Holds one request, from before it is read until after it is answered. A length of 0 means that the slot is empty. The order is:
+/// execute, answer, empty the slot. So a process that finds a request here either executes it again, or learns from the kernel that it
+/// was answered.
 /// </summary>
 internal sealed class RequestSlot
 {
@@ -18,10 +19,8 @@ internal sealed class RequestSlot
     private readonly Action completed;
     private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter awaiter;
 
-    /// <param name="server">Completes the request.</param>
-    /// <param name="queue">To which the slot returns.</param>
-    /// <param name="channel">The kernel accepts the answer only there.</param>
-    /// <param name="memory">Headers, then the data of a read or write.</param>
+    /// <param name="channel">The kernel accepts a reply only on the channel of its request.</param>
+    /// <param name="memory">Holds the headers, followed by the data.</param>
     public RequestSlot(FuseServer server, SlotQueue queue, FuseChannel channel, Memory<byte> memory)
     {
         (this.server, Queue, this.channel, this.memory) = (server, queue, channel, memory);
@@ -33,7 +32,6 @@ internal sealed class RequestSlot
 
     public ref readonly InHeader Header => ref MemoryMarshal.AsRef<InHeader>(memory.Span);
 
-    /// <summary>The request without its header.</summary>
     public ReadOnlySpan<byte> Body => memory.Span[Unsafe.SizeOf<InHeader>()..(int)Header.Length];
 
     public bool IsEmpty => Header.Length == 0;
@@ -46,7 +44,9 @@ internal sealed class RequestSlot
 
     public void Empty() => Volatile.Write(ref MemoryMarshal.AsRef<uint>(memory.Span), 0);
 
-    /// <summary>The data of a write, or room for that of a read. The headers stay as they are, so that the request can be executed again.</summary>
+    /// <summary>
+    /// The data of a write, or room for that of a read. The headers stay as they are, so that the request can be executed again.
+    /// </summary>
     public Memory<byte> Data(int lengthBytes) => data[..lengthBytes];
 
     /// <summary>The server completes the request when the disk has executed it. This may happen before the method returns.</summary>
@@ -92,7 +92,6 @@ internal sealed class SlotQueue
     private readonly object gate = new();
     private readonly Stack<RequestSlot> empty = new();
 
-    /// <summary>The number of slots, empty or in use.</summary>
     public int Capacity { get; init; }
 
     public RequestSlot Take()
@@ -118,7 +117,7 @@ internal sealed class SlotQueue
         }
     }
 
-    /// <summary>Waits until no request is under way.</summary>
+    /// <summary>Waits until no request is in flight.</summary>
     public void Drain()
     {
         lock (gate)

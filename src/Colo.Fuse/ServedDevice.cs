@@ -8,11 +8,13 @@ namespace Colo.Fuse;
 /// <summary>A loop device whose file this process serves.</summary>
 internal sealed class ServedDevice : IDisposable
 {
-    /// <summary>Other processes may take the free device first, all of them at most as often.</summary>
+    /// <summary>Another process may take a free loop device first.</summary>
     private const int AttachAttempts = 16;
 
-    /// <summary>Data that a file system has written to a device and that waits in the page cache. The kernel can free that memory only through this process, so
-    /// without a limit a node that is short of memory stands still for half a minute.</summary>
+    /// <summary>
+    /// Limit of dirty pages per device. The kernel can free that memory only through this process, so without a limit a node that is
+    /// short of memory stalls for half a minute.
+    /// </summary>
     private const long MaxDirtyBytes = 32 << 20;
 
     /// <summary>All disks that are in use have sectors of 512 or 4096 bytes.</summary>
@@ -30,16 +32,14 @@ internal sealed class ServedDevice : IDisposable
 
     public FuseServer Server { get; }
 
-    /// <summary>All that another process needs to go on.</summary>
+    /// <summary>The descriptors that the next process needs to resume the device.</summary>
     public NamedDescriptors Descriptors { get; }
 
     public LoopDevice Loop { get; private set; }
 
-    /// <param name="name">Also that of the file.</param>
     /// <param name="disk">Not owned.</param>
-    /// <param name="announce">Is called with the loop device before the file is attached to it.</param>
-    /// <param name="log">For errors of the disk's code.</param>
-    /// <exception cref="IOException">Nothing is left behind.</exception>
+    /// <param name="announce">Called before the file is attached to the loop device.</param>
+    /// <exception cref="IOException">The device was not created.</exception>
     public static ServedDevice Create(string name, IBlockDevice disk, Action<LoopDevice> announce, ILogger log)
     {
         FuseChannel first = FuseChannel.Open();
@@ -73,7 +73,8 @@ internal sealed class ServedDevice : IDisposable
     /// <summary>Takes over the device of a former process. The caller starts its server.</summary>
     /// <exception cref="InvalidDataException">A newer version served it.</exception>
     public static ServedDevice Open(NamedDescriptors former, IBlockDevice disk, ILogger log) =>
-        new(former.Name, disk, new RequestMemory(former.Descriptors[0]), [.. former.Descriptors.Skip(1).Select(d => new FuseChannel(d))], isNew: false, log);
+        new(former.Name, disk, new RequestMemory(former.Descriptors[0]), [.. former.Descriptors.Skip(1).Select(d => new FuseChannel(d))],
+            isNew: false, log);
 
     public void Dispose()
     {

@@ -4,26 +4,25 @@ using Colo.Linux.Devices;
 
 namespace Colo.Keeper;
 
-/// <summary>
-/// Holds duplicates of an agent's descriptors, so that the kernel does not end its devices when it dies. It knows nothing of what they are.
-/// </summary>
+/// <summary>Holds duplicates of an agent's descriptors, so that the kernel does not end its devices when it dies.</summary>
 /// <remarks>
-/// There is one message: a name with descriptors. When an agent connects, the keeper sends what it holds, then a message without a name. From then on the agent
-/// sends: the descriptors replace those that the keeper has under this name, and none remove them. The end of the connection means that all threads of the agent
-/// have left the kernel. Only then may the next one have the descriptors, so agents are served one after another.
+/// There is one message: a name with descriptors. When an agent connects, the keeper sends what it holds, then a message without a name.
+/// From then on the agent sends: the descriptors replace those that the keeper has under this name. An empty list removes them. The end
+/// of the connection means that all threads of the agent have left the kernel. Only then may the next one have the descriptors, so agents
+/// are served one after another.
 /// </remarks>
 internal sealed class DescriptorKeeper : IDisposable
 {
     /// <summary>A node has at most some hundred volumes. Each takes three descriptors.</summary>
     private const int MaxNames = 4096;
 
-    /// <summary>Agents that wait for the death of the former one. There is one, or a few that were restarted in between.</summary>
+    /// <summary>Usually one agent waits for its predecessor to exit, or a few after quick restarts.</summary>
     private const int Backlog = 16;
 
     private readonly Socket listener = DescriptorSocket.CreateSocket();
     private readonly Dictionary<string, NamedDescriptors> held = new(StringComparer.Ordinal);
 
-    /// <param name="path">Of the socket. A keeper that has died has left its own behind, which is replaced.</param>
+    /// <param name="path">The socket's path. A stale socket file is replaced.</param>
     /// <exception cref="IOException">Another keeper listens there, or other users can reach the directory.</exception>
     public DescriptorKeeper(string path)
     {
@@ -53,7 +52,7 @@ internal sealed class DescriptorKeeper : IDisposable
 
     public void Dispose() => listener.Dispose();
 
-    /// <summary>False: the agent has died while it waited.</summary>
+    /// <summary>Returns false if the agent exited while it was waiting.</summary>
     private bool TrySendAll(DescriptorSocket agent)
     {
         try
@@ -71,7 +70,7 @@ internal sealed class DescriptorKeeper : IDisposable
         }
     }
 
-    /// <summary>Returns when the agent is dead, and not before: the next one gets the descriptors then.</summary>
+    /// <summary>Must not return before the agent has exited, because the next agent then gets the descriptors.</summary>
     private void ReceiveAll(DescriptorSocket agent)
     {
         while (true)
@@ -87,7 +86,7 @@ internal sealed class DescriptorKeeper : IDisposable
             }
             catch (IOException e)
             {
-                Console.Error.WriteLine($"a device is not held: {e.Message}");
+                Console.Error.WriteLine($"cannot receive the descriptors of a device: {e.Message}");
             }
         }
     }
@@ -101,7 +100,7 @@ internal sealed class DescriptorKeeper : IDisposable
 
         if (held.Count == MaxNames)
         {
-            Console.Error.WriteLine($"'{received.Name}' is not held: there are {MaxNames} devices already");
+            Console.Error.WriteLine($"cannot hold '{received.Name}': the limit of {MaxNames} devices is reached");
             received.Dispose();
         }
         else if (received.Descriptors.Count > 0)

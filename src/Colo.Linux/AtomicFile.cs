@@ -5,24 +5,20 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
 
-/// <summary>
-/// A small state file (terms, generation IDs) that is replaced whole or not at all. When a write has returned, its content survives a power cut.
-/// </summary>
+/// <summary>A small state file that is replaced atomically. A completed write survives a power cut.</summary>
 /// <remarks>
-/// <para>Either each write makes a new file beside the old one, which is synced and renamed over it. Or the file consists of two slots that are written in
-/// turn; the newest one that is whole counts. Slots are allocated when the file is made, so a write succeeds on a full disk.</para>
-/// <para>Header of the content (little-endian, 36 bytes): magic "COLOATOM", format version (16 bits), content version less one (16 bits), kind,
-/// sequence, content length, CRC-32C of all before and of the content. A read takes no byte on trust:
-/// <see cref="StateFileException"/> says what is wrong. What cannot be looked at is never taken for "nothing there".</para>
-/// <para>The content version is the owner's: raised when an older program could misread what it writes. An older program refuses a newer
-/// content by name; a newer one is told which version it reads.</para>
-/// <para>The sequence rises with every write. A file put back from an old backup has a sequence below what its reader knows from
-/// elsewhere (or has seen through this object): RolledBack.</para>
-/// <para>One writer: the owner of the replica's lock. Calls on one object are serialised; each blocks for two syncs.</para>
+/// <para>Without slots, each write syncs a temporary file and renames it. With slots, writes alternate between two preallocated slots and
+/// the newest valid one counts. That also works on a full disk.</para>
+/// <para>The header has 36 bytes, little-endian: magic "COLOATOM", format version (16 bits), content version minus one (16 bits), kind,
+/// sequence, content length, and a CRC-32C of header and content. A damaged or unreadable file throws <see cref="StateFileException"/>
+/// and is never treated as missing.</para>
+/// <para>Increase the content version if an older program could misread the content. That program then rejects the file.</para>
+/// <para>The sequence increases with every write. A sequence below the known one reveals a restored backup (RolledBack).</para>
+/// <para>Only the holder of the replica's lock may write. Calls on one object are serialised and block for up to two syncs.</para>
 /// </remarks>
 public sealed class AtomicFile
 {
-    /// <summary>State, not data: what is larger does not belong here, and a hostile length is never allocated.</summary>
+    /// <summary>Limits the allocation for a corrupt or malicious file.</summary>
     public const int MaxContentBytes = 16 << 20;
 
     private const ulong Magic = 0x4d4f54414f4c4f43;
@@ -43,14 +39,14 @@ public sealed class AtomicFile
     /// <summary>The newest slot is known to be on disk. What a former process left, or a sync that failed, may be in memory only.</summary>
     private bool isDurable;
 
-    /// <param name="path">Its directory exists.</param>
-    /// <param name="kind">What it holds, at most 8 ASCII characters: a file of another kind is refused.</param>
-    /// <param name="contentVersion">1 or more: the version that is written, and the highest that is read.</param>
-    /// <param name="older">Makes content of version 1 of a file from before it had header and checksum, null where it is none either; such
-    /// a file is rewritten by the first read.</param>
-    /// <param name="slotBytes">Size of a slot, at least that of the usual content. 0: each write makes a new file. Both are read in any case, and a file
-    /// without slots gets them with the next write.</param>
-    public AtomicFile(string path, string kind, int contentVersion = 1, Func<ReadOnlyMemory<byte>, byte[]?>? older = null, int slotBytes = 0)
+    /// <param name="path">The directory must exist.</param>
+    /// <param name="kind">A tag of at most 8 ASCII characters. A file with another tag is rejected.</param>
+    /// <param name="contentVersion">The version to write, and the highest version to accept. At least 1.</param>
+    /// <param name="older">Converts a legacy file without a header to content of version 1, or returns null if it is invalid. The first
+    /// read rewrites such a file.</param>
+    /// <param name="slotBytes">Size of a slot, or 0 for no slots. Reads accept both layouts. The next write converts the file.</param>
+    public AtomicFile(
+        string path, string kind, int contentVersion = 1, Func<ReadOnlyMemory<byte>, byte[]?>? older = null, int slotBytes = 0)
     {
         this.slotBytes = slotBytes;
         ArgumentOutOfRangeException.ThrowIfLessThan(contentVersion, 1);
@@ -67,26 +63,23 @@ public sealed class AtomicFile
 
     public string Path { get; }
 
-    /// <exception cref="StateFileException">nobody can tell.</exception>
     public bool Exists => ReadBytes() is not null;
 
-    /// <summary>Replaces the content; returns its sequence.</summary>
-    /// <param name="content">All of it.</param>
-    /// <param name="syncName">False spares the sync of the directory: after a power cut it may be this content or the one before, each
-    /// whole.</param>
-    /// <exception cref="StateFileException">the file that is there is unreadable (it is not overwritten), or the write failed
-    /// (the old content stands, or the new one that is not known to be durable).</exception>
+    /// <summary>Replaces the content and returns its sequence.</summary>
+    /// <param name="syncName">If false, the directory is not synced, so a power cut may restore the previous content.</param>
+    /// <exception cref="StateFileException">The existing file is unreadable and was left unchanged, or the write failed. After a failed
+    /// write the file has the old or the new content.</exception>
     public long Write(ReadOnlySpan<byte> content, bool syncName = true)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(content.Length, MaxContentBytes, nameof(content));
         lock (gate)
         {
-            return WriteUnderGate(content, Math.Max(highestSeen, ReadUnderGate(0)?.Sequence ?? 0) + 1, syncName);
+            return WriteLocked(content, Math.Max(highestSeen, ReadLocked(0)?.Sequence ?? 0) + 1, syncName);
         }
     }
 
-    /// <summary>Removes the file, also an unreadable one; durable when it returns. A success where there is none.</summary>
-    /// <exception cref="StateFileException">it could not be removed.</exception>
+    /// <summary>Removes the file durably, even if it is unreadable. Succeeds if it does not exist.</summary>
+    /// <exception cref="StateFileException">The file cannot be removed.</exception>
     public void Delete()
     {
         lock (gate)
@@ -109,15 +102,15 @@ public sealed class AtomicFile
         }
     }
 
-    /// <summary>Reads the content; null where there is no file.</summary>
-    /// <param name="minimumSequence">What the caller knows to have been written.</param>
-    /// <exception cref="StateFileException">torn, of another kind, of a newer version, or rolled back.</exception>
+    /// <summary>Returns null if the file does not exist.</summary>
+    /// <param name="minimumSequence">The highest sequence that is known to have been written.</param>
+    /// <exception cref="StateFileException">The file is torn, of another kind, of a newer version, or rolled back.</exception>
     public AtomicFileContent? Read(long minimumSequence = 0)
     {
         lock (gate)
         {
             long known = Math.Max(minimumSequence, highestSeen);
-            if (ReadUnderGate(known) is { } content)
+            if (ReadLocked(known) is { } content)
             {
                 highestSeen = content.Sequence;
                 return content;
@@ -125,12 +118,12 @@ public sealed class AtomicFile
 
             return known == 0
                 ? null
-                : throw new StateFileException(StateFileError.RolledBack, Path, $"is gone; sequence {known} had been written");
+                : throw new StateFileException(StateFileError.RolledBack, Path, $"is missing, although sequence {known} was written");
         }
     }
 
-    /// <summary>Null only where the kernel says that there is no such file.</summary>
-    private AtomicFileContent? ReadUnderGate(long minimumSequence)
+    /// <summary>Null only if the kernel says that there is no such file.</summary>
+    private AtomicFileContent? ReadLocked(long minimumSequence)
     {
         if (ReadBytes() is not { } all)
         {
@@ -141,14 +134,15 @@ public sealed class AtomicFile
         if (file.Length < HeaderBytes || BinaryPrimitives.ReadUInt64LittleEndian(file) != Magic)
         {
             return ReadOlder(file, minimumSequence)
-                ?? throw new StateFileException(StateFileError.Torn, Path, $"does not begin as a state file ({file.Length} bytes)");
+                ?? throw new StateFileException(StateFileError.Torn, Path, $"has no valid state file header ({file.Length} bytes)");
         }
 
-        // Of a newer format not even the place of the checksum is known.
+        // Check the version first, because a newer format may store the checksum elsewhere.
         int version = BinaryPrimitives.ReadUInt16LittleEndian(file.AsSpan(8));
         if (version != FormatVersion)
         {
-            throw new StateFileException(StateFileError.UnknownVersion, Path, $"has format version {version}; {FormatVersion} is known");
+            throw new StateFileException(
+                StateFileError.UnknownVersion, Path, $"has format version {version}, but only {FormatVersion} is supported");
         }
 
         int length = BinaryPrimitives.ReadInt32LittleEndian(file.AsSpan(LengthAt));
@@ -166,19 +160,21 @@ public sealed class AtomicFile
         if (written > contentVersion)
         {
             throw new StateFileException(
-                StateFileError.UnknownVersion, Path, $"was written by a newer program (content version {written}; {contentVersion} is known)");
+                StateFileError.UnknownVersion, Path,
+                $"was written by a newer program (content version {written}, supported up to {contentVersion})");
         }
 
         long sequence = BinaryPrimitives.ReadInt64LittleEndian(file.AsSpan(SequenceAt));
         return sequence >= minimumSequence
             ? new AtomicFileContent(sequence, file.AsMemory(HeaderBytes), written)
             : throw new StateFileException(
-                StateFileError.RolledBack, Path, $"has sequence {sequence}; {minimumSequence} had been written: an old copy was put back");
+                StateFileError.RolledBack, Path,
+                $"has sequence {sequence} instead of at least {minimumSequence}: an old copy was put back");
     }
 
     private AtomicFileContent? ReadOlder(byte[] file, long minimumSequence)
     {
-        // Where a file with a header is known to have been, one without is no older program's.
+        // If a file with a header was written before, this cannot be a legacy file.
         if (minimumSequence > 0 || older?.Invoke(file) is not { } content)
         {
             return null;
@@ -188,7 +184,7 @@ public sealed class AtomicFile
         return new AtomicFileContent(1, content, 1);
     }
 
-    private long WriteUnderGate(ReadOnlySpan<byte> content, long sequence, bool syncName)
+    private long WriteLocked(ReadOnlySpan<byte> content, long sequence, bool syncName)
     {
         Replace(Compose(content, sequence, contentVersion), syncName);
         return sequence;
@@ -253,7 +249,7 @@ public sealed class AtomicFile
             throw new StateFileException(StateFileError.Io, Path, $"cannot be written: {e.Message}", e);
         }
 
-        // Before the directory is synced. If that fails, the next write must still get a higher sequence number.
+        // Update this before the directory is synced. If that fails, the next write must still get a higher sequence number.
         highestSeen = Math.Max(highestSeen, SequenceOf(image));
         if (hasNewName && syncName)
         {
@@ -261,7 +257,7 @@ public sealed class AtomicFile
         }
     }
 
-    /// <summary>False: the file has no slots, or too small ones.</summary>
+    /// <summary>Returns false if the file has no slots, or if they are too small.</summary>
     private bool TryWriteSlot(byte[] image)
     {
         if (ReadBytes() is not { } file || NewestIn(file) is not { Slot: { } newest } found || image.Length > file.Length / 2)
@@ -287,7 +283,7 @@ public sealed class AtomicFile
         return true;
     }
 
-    /// <summary>Finds the content of a file: the newest whole slot of two, or the whole file if it has no slots.</summary>
+    /// <summary>Finds the content of a file: the newest valid slot of two, or the whole file if it has no slots.</summary>
     private static (byte[] Image, int? Slot) NewestIn(byte[] file)
     {
         if (file.Length % 2 != 0 || ImageAt(file, 0) is { } whole && whole.Length == file.Length)
@@ -301,7 +297,7 @@ public sealed class AtomicFile
             : (second, 1);
     }
 
-    /// <summary>Header and content, if they are whole; otherwise null.</summary>
+    /// <summary>Returns header and content, or null if they are invalid.</summary>
     private static byte[]? ImageAt(byte[] file, int at)
     {
         ReadOnlySpan<byte> rest = file.AsSpan(at);
@@ -329,8 +325,6 @@ public sealed class AtomicFile
     private static uint Checksum(ReadOnlySpan<byte> file) => Crc32C.Of(file[..ChecksumAt], file[HeaderBytes..]);
 }
 
-/// <summary>What a read found.</summary>
-/// <param name="Sequence">Counts the writes.</param>
-/// <param name="Bytes">The content.</param>
-/// <param name="Version">Of the content, as its writer said; never above what the reader knows.</param>
+/// <param name="Sequence">Increases with every write.</param>
+/// <param name="Version">The writer's content version. Never higher than the reader's.</param>
 public sealed record AtomicFileContent(long Sequence, ReadOnlyMemory<byte> Bytes, int Version);

@@ -4,11 +4,14 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// A mark on a file that only the memory of the kernel holds. It outlives the process that set it. It is gone when the file system is unmounted, and then
-/// writes that were not flushed may be gone too. It may also be gone because the kernel wanted the memory, after it had written the file to the disk.
+/// A mark on a file that exists only in the kernel's inode cache. It outlives the process that set it. It is gone when the file system is
+/// unmounted, and then writes that were not flushed may be gone too. It may also be gone because the kernel wanted the memory, after it
+/// had written the file to the disk.
 /// </summary>
-/// <remarks>The mark is the hint how long written data lives (fcntl(2), F_SET_RW_HINT): "none" instead of "not set", which means the same to a disk.
-/// A kernel without such hints (before 4.13) never has the mark.</remarks>
+/// <remarks>
+/// The mark is the write lifetime hint (fcntl(2), F_SET_RW_HINT): "none" instead of "not set", which means the same to a disk. A kernel
+/// without such hints (before 4.13) never has the mark.
+/// </remarks>
 public static class CacheMark
 {
     /// <summary>Sets the mark.</summary>

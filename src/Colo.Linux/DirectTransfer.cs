@@ -4,8 +4,8 @@ using Colo.Blocks;
 namespace Colo.Linux;
 
 /// <summary>
-/// O_DIRECT: what is aligned goes straight to the disk; the rest goes by the worker's bounce buffer, and a write that covers a
-/// block in part reads it first. The caller holds the range, expanded to whole blocks, exclusively.
+/// O_DIRECT transfers. Unaligned ones use a bounce buffer, and partial blocks use read-modify-write. A writer must hold the lock on all
+/// blocks that it touches.
 /// </summary>
 internal sealed class DirectTransfer(FileDescriptor descriptor, int offsetAlignment, int memoryAlignment)
 {
@@ -65,7 +65,7 @@ internal sealed class DirectTransfer(FileDescriptor descriptor, int offsetAlignm
         return BlockStatus.Ok;
     }
 
-    /// <summary>Reads the first and the last block of the window where the write covers them in part.</summary>
+    /// <summary>Reads the first and the last block of the window if the write covers them only partly.</summary>
     private BlockStatus ReadPartialBlocks(Window window, Span<byte> blocks)
     {
         BlockStatus status = BlockStatus.Ok;
@@ -100,16 +100,16 @@ internal sealed class DirectTransfer(FileDescriptor descriptor, int offsetAlignm
         }
     }
 
-    /// <summary>Whole blocks at Start; the request's bytes are Use bytes behind Skip.</summary>
+    /// <summary>An aligned range. The request covers Use bytes at offset Skip.</summary>
     private readonly record struct Window(long Start, int LengthBytes, int Skip, int Use);
 }
 
-/// <summary>Aligned memory of one worker, for O_DIRECT transfers whose own memory or range is not; taken when first needed.</summary>
+/// <summary>A worker's buffer for unaligned O_DIRECT transfers. Allocated on first use.</summary>
 internal sealed unsafe class BounceBuffer : IDisposable
 {
     public const int LengthBytes = 256 << 10;
 
-    /// <summary>Above every logical block size in use, and a page.</summary>
+    /// <summary>One page, which is a multiple of all common logical block sizes.</summary>
     private const int AlignmentBytes = 4096;
 
     /// <summary>Shared zeroes to write from; never freed, never written.</summary>

@@ -5,15 +5,11 @@ using Colo.Linux.Native;
 namespace Colo.Linux;
 
 /// <summary>
-/// Directories whose names survive a power cut: a name (created, renamed, removed) is durable only when the directory that holds it was
-/// synced.
+/// Directory operations that survive a power cut. Each syncs the parent directory, and throws <see cref="IOException"/> if a step fails.
 /// </summary>
 public static class Directories
 {
-    /// <summary>Makes the directory and all above it that are missing; their names are durable when it returns.</summary>
-    /// <param name="path">Of the directory.</param>
-    /// <param name="mode">Of those that it makes, whatever the umask.</param>
-    /// <exception cref="IOException">it cannot be made, or a directory above it cannot be synced.</exception>
+    /// <summary>Creates the directory and its missing parents with the given mode, regardless of the umask.</summary>
     public static void Create(string path, UnixFileMode mode = PrivateDirectory.OwnerOnly)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
@@ -38,8 +34,7 @@ public static class Directories
         }
     }
 
-    /// <summary>Removes the directory and all in it; it stays away after a power cut. A success where there is none.</summary>
-    /// <exception cref="IOException">it cannot be removed, or the directory above it cannot be synced.</exception>
+    /// <summary>Removes the directory recursively. Succeeds if it does not exist.</summary>
     public static void Delete(string path)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
@@ -50,8 +45,7 @@ public static class Directories
         }
     }
 
-    /// <summary>Removes a file; it stays away after a power cut. A success where there is none.</summary>
-    /// <exception cref="IOException">it cannot be removed, or its directory cannot be synced.</exception>
+    /// <summary>Succeeds if the file does not exist.</summary>
     public static void DeleteFile(string path)
     {
         string full = Path.GetFullPath(path);
@@ -62,16 +56,14 @@ public static class Directories
         }
     }
 
-    /// <summary>Gives a file the name of another, which it replaces, in the same directory; durable when it returns.</summary>
-    /// <exception cref="IOException">it cannot be renamed, or the directory cannot be synced.</exception>
+    /// <summary>Renames a file within its directory, replacing the target.</summary>
     public static void Rename(string from, string to)
     {
         File.Move(from, to, overwrite: true);
         RequireSync(Path.GetDirectoryName(Path.GetFullPath(to))!);
     }
 
-    /// <summary>Moves a directory within its file system; durable when it returns.</summary>
-    /// <exception cref="IOException">it cannot be moved, or a directory above it cannot be synced.</exception>
+    /// <summary>Moves a directory within its file system.</summary>
     public static void Move(string from, string to)
     {
         Directory.Move(from, to);
@@ -79,7 +71,6 @@ public static class Directories
         RequireSync(Path.GetDirectoryName(Path.GetFullPath(from))!);
     }
 
-    /// <summary>fsync of the directory: the names in it are durable when the answer is Ok.</summary>
     internal static BlockStatus Sync(string path)
     {
         int fd = Libc.Open(path, Constants.O_RDONLY | Constants.O_DIRECTORY | Constants.O_CLOEXEC, 0);
@@ -92,8 +83,7 @@ public static class Directories
         return directory.SyncAll();
     }
 
-    /// <summary>The names in the directory survive a power cut.</summary>
-    /// <exception cref="IOException">it cannot be synced.</exception>
+    /// <summary>Makes the directory's entries durable.</summary>
     public static void RequireSync(string path)
     {
         BlockStatus status = Sync(path);

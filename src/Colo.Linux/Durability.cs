@@ -2,14 +2,10 @@ using Colo.Blocks;
 
 namespace Colo.Linux;
 
-/// <summary>
-/// fdatasync, shared and sticky. Flushes that wait together are answered by one fdatasync, which begins after the last of them has
-/// arrived: a flush never rides on one that had begun before.
-/// </summary>
+/// <summary>Group commit. Waiting flushes share one fdatasync, which starts after the last of them has arrived.</summary>
 /// <remarks>
-/// A failure is never forgotten. When a page cannot be written, Linux reports it to one fdatasync, marks the page clean and may drop
-/// it; the next fdatasync would answer success over lost data. So after a failure every flush and FUA fails until the file is opened anew,
-/// and whoever owns the replica treats it as lost.
+/// A failure is permanent. Linux reports a failed writeback once and then marks the page clean, so the next fdatasync would succeed
+/// although data is lost. Therefore every later flush and FUA write fails until the file is reopened.
 /// </remarks>
 internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> syncData, SlowFlushNote? slowFlush = null)
 {
@@ -21,7 +17,7 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
     /// <summary>The first failure, or Ok.</summary>
     public BlockStatus Failure => (BlockStatus)Volatile.Read(ref failure);
 
-    /// <summary>Joins the next group. True where the caller must have a worker call <see cref="RunGroups"/>.</summary>
+    /// <summary>Joins the next group. Returns true if the caller must schedule <see cref="RunGroups"/>.</summary>
     public bool Join(IoRequest flush)
     {
         lock (gate)
@@ -34,7 +30,6 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         }
     }
 
-    /// <summary>Answers groups until none waits.</summary>
     public void RunGroups()
     {
         while (TakeGroup() is { } group)
@@ -43,7 +38,7 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         }
     }
 
-    /// <summary>Answers everyone who waits, without a sync: the file is closing.</summary>
+    /// <summary>Fails the waiting flushes, because the file is closing.</summary>
     public void Abandon()
     {
         while (TakeGroup() is { } group)
@@ -52,7 +47,7 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         }
     }
 
-    /// <summary>One fdatasync for the caller alone.</summary>
+    /// <summary>Syncs without joining a group.</summary>
     public BlockStatus Sync()
     {
         if (Failure != BlockStatus.Ok)
@@ -71,7 +66,7 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         return Failure;
     }
 
-    /// <summary>A write that is durable when it answers Ok.</summary>
+    /// <summary>A FUA write.</summary>
     public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
     {
         if (Failure != BlockStatus.Ok)
@@ -87,8 +82,8 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
             return Failure;
         }
 
-        // Was it the write that failed (nothing is lost) or the sync behind it (earlier pages may be)? A plain write tells. It must not go into
-        // pages whose writeback has failed (see RawFile.DisposeAsync).
+        // A plain write shows whether the write failed (nothing is lost) or its sync (earlier pages may be lost). It must not reuse pages
+        // whose writeback has failed (see RawFile.DisposeAsync).
         descriptor.DropCache(offsetBytes, source.Length);
         BlockStatus plain = descriptor.Write(offsetBytes, source);
         noted?.End(hasLost: plain == BlockStatus.Ok);

@@ -5,15 +5,14 @@ using Colo.Linux.Native;
 namespace Colo.Linux;
 
 /// <summary>
-/// An open file descriptor: whole transfers (partial ones are continued, EINTR is repeated) and the calls on it, each answering a
-/// status. Holds the only close: it comes when the last call in flight has ended, so no call can meet a number that was reused.
+/// A file descriptor whose calls return a status. Continues partial transfers and retries on EINTR. It closes only after the last call
+/// has returned, so no call can use a recycled descriptor number.
 /// </summary>
 internal sealed unsafe class FileDescriptor : SafeHandle
 {
-    /// <summary>Linux moves at most this much in one call; longer ones are cut by us, on a block boundary.</summary>
+    /// <summary>Block-aligned, and below the limit of Linux for one call.</summary>
     private const int MaxTransferBytes = 1 << 30;
 
-    /// <summary>Takes <paramref name="fd"/> over.</summary>
     public FileDescriptor(int fd)
         : base(-1, ownsHandle: true) => SetHandle(fd);
 
@@ -40,8 +39,8 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     public void Exit() => DangerousRelease();
 
     /// <summary>
-    /// Reads what is in the page cache, without ever waiting for a disk. Returns the bytes read (fewer than asked where the rest is
-    /// not cached), or a negative errno.
+    /// Reads what is in the page cache, without ever waiting for a disk. Returns the bytes read (fewer if the rest is not cached), or a
+    /// negative errno.
     /// </summary>
     public int ReadCached(long offsetBytes, Span<byte> destination)
     {
@@ -63,7 +62,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
                 nint read = Libc.Pread(Number, start + done, Math.Min(destination.Length - done, MaxTransferBytes), offsetBytes + done);
                 if (read == 0)
                 {
-                    // The file was cut short behind our back.
+                    // Another process truncated the file.
                     return BlockStatus.IoError;
                 }
 
@@ -121,14 +120,12 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return BlockStatus.Ok;
     }
 
-    /// <summary>fdatasync. Not repeated on any error: the kernel reports a lost page once.</summary>
+    /// <summary>Never retries, because the kernel reports a lost page only once.</summary>
     public BlockStatus SyncData() => Result(Libc.Fdatasync(Number));
 
     public BlockStatus SyncAll() => Result(Libc.Fsync(Number));
 
-    /// <summary>Drops what the page cache has of this range and need not write any more.</summary>
-    /// <param name="offsetBytes">Start of the range.</param>
-    /// <param name="lengthBytes">0: to the end of the file.</param>
+    /// <summary>Drops the clean pages of a range. A length of 0 means up to the end of the file.</summary>
     public void DropCache(long offsetBytes = 0, long lengthBytes = 0) =>
         _ = Libc.PosixFadvise(Number, offsetBytes, lengthBytes, Constants.POSIX_FADV_DONTNEED);
 
@@ -156,7 +153,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return Result(result);
     }
 
-    /// <summary>The next data (or hole) at or behind an offset; the file's end where there is none; negative errno on failure.</summary>
+    /// <summary>Returns the offset of the next data or hole, or a negative errno.</summary>
     public long Seek(long offsetBytes, int whence)
     {
         // The file position itself is never used (every transfer names its offset), so concurrent seeks cannot disturb anything.
@@ -194,21 +191,21 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         }
     }
 
-    /// <summary>The magic of the file system; 0 where it cannot be told.</summary>
+    /// <summary>Returns 0 if fstatfs fails.</summary>
     public long FileSystemMagic()
     {
         StatfsBuffer result = default;
         return Libc.Fstatfs(Number, &result) < 0 ? 0 : result.Type;
     }
 
-    /// <summary>Takes an OFD lock on the whole file; 0, or the errno (EAGAIN or EACCES where another holds it).</summary>
+    /// <summary>Takes an OFD lock on the whole file; 0, or the errno (EAGAIN or EACCES if it is already locked).</summary>
     public int TryLock(bool exclusive)
     {
         FileLock wanted = new() { Type = exclusive ? Constants.F_WRLCK : Constants.F_RDLCK };
         return Libc.Fcntl(Number, Constants.F_OFD_SETLK, &wanted) < 0 ? Marshal.GetLastPInvokeError() : 0;
     }
 
-    /// <summary>The process that holds a conflicting lock; null where the kernel does not say (OFD locks have no process).</summary>
+    /// <summary>Returns the PID that holds a conflicting lock, or null. The kernel reports none for OFD locks.</summary>
     public int? LockHolder(bool exclusive)
     {
         FileLock asked = new() { Type = exclusive ? Constants.F_WRLCK : Constants.F_RDLCK };
@@ -217,8 +214,8 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     }
 
     /// <summary>
-    /// Unlocks before it closes. A child process has a copy of every descriptor from its fork until its exec, and a lock lives until the last
-    /// copy is closed.
+    /// Unlocks before it closes. A child process has a copy of every descriptor from its fork until its exec, and a lock lives until the
+    /// last copy is closed.
     /// </summary>
     protected override bool ReleaseHandle()
     {
@@ -227,7 +224,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return Libc.Close((int)handle) == 0;
     }
 
-    /// <summary>Looks at errno after a failed transfer; EINTR is none.</summary>
+    /// <summary>Returns false for EINTR.</summary>
     private static bool Failed(out BlockStatus status)
     {
         int errno = Marshal.GetLastPInvokeError();

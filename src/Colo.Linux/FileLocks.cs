@@ -6,23 +6,23 @@ using Colo.Linux.Native;
 namespace Colo.Linux;
 
 /// <summary>
-/// Open-file-description locks on whole files: they belong to the descriptor, so a second open in the same process conflicts too,
-/// and they are gone when it is closed, also by SIGKILL. QEMU's image locks lie in the same file and conflict as they should.
+/// Open file description (OFD) locks on whole files. They also conflict with a second open in the same process and with QEMU's image
+/// locks. The kernel releases them on close, including after SIGKILL.
 /// </summary>
 internal static class FileLocks
 {
     /// <summary>
-    /// How long to wait for a lock before the file is refused. If a process is killed while it starts a child, the child keeps its locks until
-    /// exec: milliseconds, or longer on an overloaded machine.
+    /// How long to wait for a lock before the file is refused. If a process is killed while it starts a child, the child keeps its locks
+    /// until exec: milliseconds, or longer on an overloaded machine.
     /// </summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(10);
 
     public static void Take(FileDescriptor descriptor, string path, bool exclusive)
     {
         long start = Stopwatch.GetTimestamp();
         int errno = descriptor.TryLock(exclusive);
-        while (errno is Errno.EAGAIN or Errno.EACCES && Stopwatch.GetElapsedTime(start) < Patience)
+        while (errno is Errno.EAGAIN or Errno.EACCES && Stopwatch.GetElapsedTime(start) < LockTimeout)
         {
             Thread.Sleep(RetryInterval);
             errno = descriptor.TryLock(exclusive);
@@ -36,7 +36,8 @@ internal static class FileLocks
         if (errno is not (Errno.EAGAIN or Errno.EACCES))
         {
             throw new FileOpenException(
-                FileOpenError.Other, path, $"cannot be locked ({Marshal.GetPInvokeErrorMessage(errno)}); its file system must know OFD locks");
+                FileOpenError.Other, path,
+                $"cannot be locked ({Marshal.GetPInvokeErrorMessage(errno)}); its file system must support OFD locks");
         }
 
         int? holder = descriptor.LockHolder(exclusive) ?? FindHolder(descriptor);
@@ -47,11 +48,11 @@ internal static class FileLocks
     {
         string by = holder switch
         {
-            null => "another process, which cannot be seen from here",
+            null => "an unknown process, perhaps in another container",
             int pid when pid == Environment.ProcessId => $"this process (pid {pid})",
             int pid => $"process {pid}",
         };
-        return $"is locked by {by}; it may be opened {(exclusive ? "again when that one has closed it" : "for reading when no one writes it")}";
+        return $"is locked by {by}. Retry after {(exclusive ? "that process" : "the writer")} has closed it";
     }
 
     /// <summary>The kernel names no process for an OFD lock, but lists each lock with the descriptor it belongs to.</summary>
@@ -92,7 +93,7 @@ internal static class FileLocks
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Gone meanwhile, or not ours to look at.
+            // The process has exited or belongs to another user.
         }
 
         return false;

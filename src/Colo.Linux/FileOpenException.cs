@@ -1,6 +1,5 @@
 namespace Colo.Linux;
 
-/// <summary>Why a file could not be opened or created.</summary>
 public enum FileOpenError
 {
     Other,
@@ -14,20 +13,15 @@ public enum FileOpenError
     /// <summary>The kernel itself uses the block device (mounted, swap, another exclusive opener).</summary>
     Busy,
 
-    /// <summary>Neither a regular file nor a block device.</summary>
     NotADisk,
 
-    /// <summary>The file system refuses O_DIRECT.</summary>
     DirectIoUnsupported,
 
-    /// <summary>The length does not fit what was asked for.</summary>
     BadLength,
 
-    /// <summary>No space to create or preallocate it.</summary>
     NoSpace,
 }
 
-/// <summary>A file could not be opened or created; the message names the path, the cause, and what would be allowed.</summary>
 public sealed class FileOpenException(FileOpenError error, string path, string cause, int? holderPid = null)
     : IOException($"{path}: {cause}")
 {
@@ -35,6 +29,6 @@ public sealed class FileOpenException(FileOpenError error, string path, string c
 
     public string Path { get; } = path;
 
-    /// <summary>The process that holds the lock, where it can be told.</summary>
+    /// <summary>The process that holds the lock, if known.</summary>
     public int? HolderPid { get; } = holderPid;
 }

@@ -4,18 +4,15 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
 
-/// <summary>
-/// Which bytes of a file take space: zeroing and freeing without writing where file system or device can, and the map of holes.
-/// Blocking; for workers.
-/// </summary>
+/// <summary>Zeroes, discards and finds holes. The calls block, so they run on workers.</summary>
 internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
 {
     private const int PunchHole = Constants.FALLOC_FL_PUNCH_HOLE | Constants.FALLOC_FL_KEEP_SIZE;
     private const int ZeroRange = Constants.FALLOC_FL_ZERO_RANGE | Constants.FALLOC_FL_KEEP_SIZE;
 
-    private readonly Lazy<bool> knowsHoles = new(() => !facts.IsBlockDevice && HoleCheck.IsTruthful(Path.GetDirectoryName(facts.Path)!));
+    private readonly Lazy<bool> reportsHoles = new(() => !facts.IsBlockDevice && HoleCheck.IsReliable(Path.GetDirectoryName(facts.Path)!));
 
-    /// <summary>Zeroes without writing zero bytes; NotSupported, with nothing changed, where that cannot be done.</summary>
+    /// <summary>Zeroes a range with fallocate. Returns NotSupported and changes nothing if that is impossible.</summary>
     public BlockStatus ZeroFast(BlockRange range, RequestFlags flags)
     {
         if (!IsAligned(range))
@@ -32,13 +29,13 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
             }
         }
 
-        // On a block device the kernel itself falls back to writing zeroes and does not say so: not fast.
+        // On a block device, the kernel may silently fall back to writing zeroes.
         return facts.IsBlockDevice && (flags & RequestFlags.FastOnly) != 0
             ? BlockStatus.NotSupported
             : descriptor.Allocate(ZeroRange, range);
     }
 
-    /// <summary>Frees what can be freed; Ok also where nothing can (a discard is a hint).</summary>
+    /// <summary>Succeeds even if nothing can be freed, because a discard is a hint.</summary>
     public BlockStatus Discard(BlockRange range)
     {
         BlockRange inner = InnerBlocks(range);
@@ -51,13 +48,13 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
         return status == BlockStatus.NotSupported ? BlockStatus.Ok : status;
     }
 
-    /// <summary>Appends holes and data in order. What the file system cannot tell is data.</summary>
+    /// <summary>Reports data if the file system cannot find holes reliably.</summary>
     public BlockStatus Map(BlockRange range, IList<BlockExtent> extents, int maxExtents)
     {
         long at = range.Offset;
         for (int found = 0; found < maxExtents && at < range.End; found++)
         {
-            BlockExtent extent = knowsHoles.Value ? ExtentAt(at, range.End) : new BlockExtent(range, ExtentKind.Data);
+            BlockExtent extent = reportsHoles.Value ? ExtentAt(at, range.End) : new BlockExtent(range, ExtentKind.Data);
             extents.Add(extent);
             at = extent.Range.End;
         }
@@ -77,7 +74,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
         long hole = data == at ? descriptor.Seek(at, Constants.SEEK_HOLE) : end;
         if (hole <= at)
         {
-            // Freed between the two calls. One block of "data" is always true, and the next call sees the hole.
+            // The block was freed between the two calls. Reporting it as data is safe.
             hole = at + facts.PreferredBlockBytes;
         }
 
@@ -109,7 +106,7 @@ internal static class HoleCheck
     private const int Written = 512 << 10;
 
     /// <summary>Writes to the middle of a new file, and asks where its data begins. False also if that cannot be tried.</summary>
-    public static bool IsTruthful(string directory)
+    public static bool IsReliable(string directory)
     {
         string path = Path.Combine(directory, $".holes-{Guid.NewGuid():N}");
         try

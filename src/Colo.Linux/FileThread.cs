@@ -1,8 +1,8 @@
 namespace Colo.Linux;
 
 /// <summary>
-/// Runs calls that wait for a disk, each on a thread of its own. On the thread pool, a few such calls to a disk that hangs would stop every volume of the
-/// process.
+/// Runs calls that wait for a disk, each on a thread of its own. On the thread pool, a few such calls to a disk that hangs would stop
+/// every volume of the process.
 /// </summary>
 public static class FileThread
 {
@@ -14,5 +14,6 @@ public static class FileThread
 
     /// <summary>For calls that sync a file or a directory. Starting the thread takes a fraction of that time.</summary>
     public static Task<T> RunAsync<T>(Func<T> call) => Task.Factory.StartNew(
-        call, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
+        call, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
+        TaskScheduler.Default);
 }

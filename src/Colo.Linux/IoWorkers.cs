@@ -5,8 +5,8 @@ using Colo.Blocks;
 namespace Colo.Linux;
 
 /// <summary>
-/// The slow path: threads that wait for a disk so that no connection has to. At most <c>maxThreads</c>, started when there is work
-/// for one more, gone after a while without any. Each file has its own, so that a hung disk holds up only itself.
+/// Threads for blocking disk I/O. They start on demand and exit when idle. Each file has its own, so that a hung disk does not block
+/// other files.
 /// </summary>
 internal sealed class IoWorkers(string name, int maxThreads)
 {
@@ -21,10 +21,9 @@ internal sealed class IoWorkers(string name, int maxThreads)
     private int idle;
     private bool stopping;
 
-    /// <summary>Requests that went this way since the start.</summary>
     public long Submitted { get; private set; }
 
-    /// <summary>Has a worker run the request; a stopped pool completes it with Shutdown.</summary>
+    /// <summary>After <see cref="StopAsync"/>, the request fails with Shutdown.</summary>
     public void Submit(IoRequest request)
     {
         lock (gate)
@@ -39,7 +38,7 @@ internal sealed class IoWorkers(string name, int maxThreads)
         request.File.Abandon(request);
     }
 
-    /// <summary>Completes what no worker has begun with Shutdown; ends when the last worker has.</summary>
+    /// <summary>Fails the queued requests with Shutdown and waits for the running ones.</summary>
     public Task StopAsync()
     {
         IoRequest? abandoned;
@@ -100,7 +99,7 @@ internal sealed class IoWorkers(string name, int maxThreads)
         using BounceBuffer bounce = new();
         while (Take() is { } request)
         {
-            // Replies of one completion leave together; a group of flushes has many.
+            // Send the replies of a flush group together.
             using (IoBatch.Begin())
             {
                 request.File.Run(request, bounce);
@@ -130,7 +129,7 @@ internal sealed class IoWorkers(string name, int maxThreads)
         }
     }
 
-    /// <summary>False where nothing came for long.</summary>
+    /// <summary>Returns false after the idle timeout.</summary>
     private bool WaitForWork()
     {
         idle++;
@@ -158,14 +157,11 @@ internal enum IoKind
     Flush,
     Extents,
 
-    /// <summary>Not a caller's: has a worker answer the flushes that wait. Nobody awaits it.</summary>
+    /// <summary>An internal request that runs the waiting flushes. It is not awaited.</summary>
     FlushGroup,
 }
 
-/// <summary>
-/// A request on the slow path: from its submission until its awaiter has taken the status, then back in its file's pool. Whoever
-/// awaits it gets the status once; the continuation runs on the worker.
-/// </summary>
+/// <summary>A pooled request for a worker. Await it exactly once. The continuation runs on the worker.</summary>
 internal sealed class IoRequest(RawFile file) : IValueTaskSource<BlockStatus>
 {
     private ManualResetValueTaskSourceCore<BlockStatus> completion;
@@ -184,15 +180,15 @@ internal sealed class IoRequest(RawFile file) : IValueTaskSource<BlockStatus>
 
     public int MaxExtents { get; set; }
 
-    /// <summary>Held while the request is queued and runs; the default where none is needed.</summary>
+    /// <summary>The range lock of an O_DIRECT write, held until the request completes.</summary>
     public RangeLock.Held Held { get; set; }
 
-    /// <summary>In the queue of the workers, in the pool, or in a group of flushes: one at a time.</summary>
+    /// <summary>Links the request into one list at a time: the work queue, the pool or a flush group.</summary>
     public IoRequest? Next { get; set; }
 
     public ValueTask<BlockStatus> Task => new(this, completion.Version);
 
-    /// <summary>The payload of a write is only ever read; the device's contract has it as ReadOnlyMemory.</summary>
+    /// <summary>The cast is safe, because a write only reads its payload.</summary>
     public void SetSource(ReadOnlyMemory<byte> source) => Memory = MemoryMarshal.AsMemory(source);
 
     public void Complete(BlockStatus status)

@@ -9,13 +9,12 @@ namespace Colo.Linux;
 /// </summary>
 public static class PrivateDirectory
 {
-    /// <summary>rwx for the owner.</summary>
     public const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
     private const uint Root = 0;
     private const int Permissions = 0x1ff;
 
-    /// <summary>Creates the directory, and all above it that are missing. One that exists is closed to others.</summary>
+    /// <summary>Creates the directory and its missing parents. Restricts the mode of an existing directory.</summary>
     /// <exception cref="UnsafeDirectoryException">Another user can change what is in it.</exception>
     /// <exception cref="IOException">It cannot be created.</exception>
     public static void Create(string path, UnixFileMode mode = OwnerOnly)
@@ -25,8 +24,10 @@ public static class PrivateDirectory
         Close(path, mode);
     }
 
-    /// <summary>Takes from a directory the permissions that <paramref name="mode"/> does not have. Other users can then no longer reach the files in
-    /// it, whatever their modes.</summary>
+    /// <summary>
+    /// Removes the permissions that <paramref name="mode"/> does not have. Other users can then no longer reach the files in it, whatever
+    /// their modes.
+    /// </summary>
     /// <exception cref="UnsafeDirectoryException">Another user can change what is in it.</exception>
     /// <exception cref="IOException">Its mode cannot be changed.</exception>
     public static void Close(string path, UnixFileMode mode = OwnerOnly)
@@ -38,14 +39,16 @@ public static class PrivateDirectory
         }
     }
 
-    /// <summary>Requires that no other user can replace what is in a directory, and does not change it. The directories above it are not looked at. A directory
-    /// that does not exist is accepted. So is one with the sticky bit, where each user can remove only their own files.</summary>
+    /// <summary>
+    /// Checks that no other user can replace files in the directory. Its parents are not checked. A directory that does not exist is
+    /// accepted. So is one with the sticky bit, where each user can remove only their own files.
+    /// </summary>
     /// <returns>Its mode.</returns>
-    /// <exception cref="UnsafeDirectoryException">Another user can.</exception>
+    /// <exception cref="UnsafeDirectoryException">The check failed.</exception>
     public static UnixFileMode Require(string path)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        if (!TryLook(full, Constants.AT_SYMLINK_NOFOLLOW, out StatxBuffer found))
+        if (!TryStat(full, Constants.AT_SYMLINK_NOFOLLOW, out StatxBuffer found))
         {
             return default;
         }
@@ -57,7 +60,7 @@ public static class PrivateDirectory
         }
 
         // Only root or this user can have made the link.
-        if (isLink && !TryLook(full, flags: 0, out found))
+        if (isLink && !TryStat(full, flags: 0, out found))
         {
             return default;
         }
@@ -74,7 +77,7 @@ public static class PrivateDirectory
 
     private static bool IsTrusted(uint owner) => owner == Root || owner == Libc.Geteuid();
 
-    private static unsafe bool TryLook(string path, int flags, out StatxBuffer found)
+    private static unsafe bool TryStat(string path, int flags, out StatxBuffer found)
     {
         fixed (StatxBuffer* buffer = &found)
         {

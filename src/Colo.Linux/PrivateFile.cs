@@ -8,14 +8,16 @@ namespace Colo.Linux;
 /// <summary>Files that only the user of this process can read or write.</summary>
 public static class PrivateFile
 {
-    /// <summary>rw for the owner.</summary>
+    /// <summary>0600.</summary>
     internal const uint Mode = 0x180;
 
-    /// <summary>All that umask can take from group and others.</summary>
+    /// <summary>0077.</summary>
     private const uint GroupAndOthers = 0x3f;
 
-    /// <summary>From now on, files, directories and sockets that this process and its children create are private, unless the call names another
-    /// mode. Call it first in a program.</summary>
+    /// <summary>
+    /// From now on, files, directories and sockets that this process and its children create are private, unless the call names another
+    /// mode. Call it first in a program.
+    /// </summary>
     public static void MakeDefault() => _ = Libc.Umask(GroupAndOthers);
 
     /// <summary>Creates an empty file in place of any that has this name. It never opens a file that exists, and follows no link.</summary>
@@ -32,8 +34,10 @@ public static class PrivateFile
         return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true) : throw Failed(path, "cannot be created", Marshal.GetLastPInvokeError());
     }
 
-    /// <summary>Replaces a small text (a key). A reader finds the former or the new one. The file is not synced, because its writer can make
-    /// another one.</summary>
+    /// <summary>
+    /// Replaces a small text (a key). A reader finds the former or the new one. The file is not synced, because its writer can make
+    /// another one.
+    /// </summary>
     /// <param name="path">Its directory is created if it is missing.</param>
     /// <param name="text">ASCII.</param>
     /// <exception cref="IOException">The text was not replaced.</exception>
@@ -49,5 +53,6 @@ public static class PrivateFile
         File.Move(beside, path, overwrite: true);
     }
 
-    private static IOException Failed(string path, string what, int errno) => new($"{path}: {what} ({Marshal.GetPInvokeErrorMessage(errno)})", errno);
+    private static IOException Failed(string path, string what, int errno) =>
+        new($"{path}: {what} ({Marshal.GetPInvokeErrorMessage(errno)})", errno);
 }

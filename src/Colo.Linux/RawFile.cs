@@ -3,15 +3,11 @@ using Colo.Blocks;
 
 namespace Colo.Linux;
 
-/// <summary>
-/// A regular file or block device as a disk. Owns the descriptor, the advisory lock and its workers until it is disposed.
-/// </summary>
+/// <summary>A regular file or block device as a disk. Owns the descriptor, the advisory lock and the workers.</summary>
 /// <remarks>
-/// <para>Through the page cache, writes and cached reads complete at once on the caller's thread and allocate nothing; a read that
-/// would wait for the disk, every flush, FUA write, zeroing, discard and map query goes to a worker (the slow path). With O_DIRECT
-/// everything does.</para>
-/// <para>A flush is fdatasync. Once one has failed every later flush and FUA answers its error until the file is opened anew.</para>
-/// <para>Disposing does not flush: whoever owes a flush asks for it first.</para>
+/// <para>Buffered writes and cached reads complete on the caller's thread and do not allocate. All other requests run on a worker (the
+/// slow path). With O_DIRECT, every request does.</para>
+/// <para>After a failed flush, every flush and FUA write fails until the file is reopened. Disposing does not flush.</para>
 /// </remarks>
 public sealed class RawFile : ILocalDisk
 {
@@ -49,18 +45,17 @@ public sealed class RawFile : ILocalDisk
 
     public DeviceCapabilities Capabilities { get; }
 
-    /// <summary>Requests that took the slow path so far: for metrics, and for tests of what must not.</summary>
+    /// <summary>Lets tests check that a request stayed on the fast path.</summary>
     public long SlowPathRequests => workers.Submitted;
 
-    /// <summary>The first fdatasync failure; Ok while there was none.</summary>
     public BlockStatus FlushFailure => durability.Failure;
 
-    /// <exception cref="FileOpenException">not there, not allowed, locked, not a disk, or O_DIRECT is not possible.</exception>
+    /// <exception cref="FileOpenException">See <see cref="FileOpenError"/> for the causes.</exception>
     public static RawFile Open(string path, RawFileOptions? options = null) =>
         RawFileOpener.Open(path, options ?? RawFileOptions.Default);
 
     /// <summary>Creates a sparse file and opens it; with <paramref name="preallocate"/> its space is reserved.</summary>
-    /// <exception cref="FileOpenException">it exists already, or there is no space; nothing is left behind.</exception>
+    /// <exception cref="FileOpenException">The file exists or does not fit. No partial file remains.</exception>
     public static RawFile Create(string path, long lengthBytes, bool preallocate = false, RawFileOptions? options = null) =>
         RawFileOpener.Create(path, lengthBytes, preallocate, options ?? RawFileOptions.Default);
 
@@ -97,7 +92,7 @@ public sealed class RawFile : ILocalDisk
             descriptor.Exit();
         }
 
-        // Whatever it was that stopped the cached read, the slow one meets it again and reports it.
+        // If the cached read failed, the slow read hits the same error and reports it.
         cached = Math.Max(0, cached);
         return cached == destination.Length ? new(BlockStatus.Ok) : ReadSlow(offsetBytes + cached, destination[cached..]);
     }
@@ -174,8 +169,7 @@ public sealed class RawFile : ILocalDisk
     }
 
     /// <summary>
-    /// Makes the file longer (the new bytes read as zeroes) or shorter. For whoever keeps a format in the file; a served disk has a
-    /// fixed length. Durable after the next flush.
+    /// Extends the file with zeroes or truncates it. Durable after the next flush. Do not call it while the disk is served.
     /// </summary>
     public BlockStatus SetLength(long newLengthBytes)
     {
@@ -229,15 +223,15 @@ public sealed class RawFile : ILocalDisk
         }
     }
 
-    /// <summary>Answers what waits with Shutdown, waits for what has begun, then closes and so unlocks the file.</summary>
+    /// <summary>Fails queued requests with Shutdown, waits for running ones, then closes and unlocks the file.</summary>
     public async ValueTask DisposeAsync()
     {
         closed = true;
         await workers.StopAsync();
         if (FlushFailure != BlockStatus.Ok)
         {
-            // These pages look clean and are not on the disk. If they stayed in the cache, ext4 would lose even what is written over them later
-            // (seen with Linux 6.18: the blocks are written, but their extent stays marked as unwritten).
+            // These pages look clean and are not on the disk. If they stayed in the cache, ext4 would lose even what is written over them
+            // later (seen with Linux 6.18: the blocks are written, but their extent stays marked as unwritten).
             descriptor.DropCache();
         }
 
@@ -246,7 +240,7 @@ public sealed class RawFile : ILocalDisk
 
     internal FileDescriptor Descriptor => descriptor;
 
-    /// <summary>On a worker: does what the request asks and completes it.</summary>
+    /// <summary>Runs on a worker.</summary>
     internal void Run(IoRequest request, BounceBuffer bounce)
     {
         if (request.Kind == IoKind.FlushGroup)
@@ -310,8 +304,9 @@ public sealed class RawFile : ILocalDisk
         return task;
     }
 
-    /// <summary>With O_DIRECT a read-modify-write must not put old bytes back over a neighbour's new ones: changes of the same blocks
-    /// go one after another.</summary>
+    /// <summary>
+    /// With O_DIRECT, changes of the same block are serialised. Otherwise a read-modify-write could undo an adjacent write.
+    /// </summary>
     private ValueTask<BlockStatus> SubmitChange(IoRequest request)
     {
         if (facts.ReadPath != ReadPath.Direct)
@@ -395,44 +390,41 @@ public sealed class RawFile : ILocalDisk
         status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;
 }
 
-/// <summary>How a <see cref="RawFile"/> is opened.</summary>
 public sealed record RawFileOptions
 {
-    /// <summary>Writes answer NotPermitted; the lock is shared, so that any number may read.</summary>
+    /// <summary>Takes a shared lock. Writes fail with NotPermitted.</summary>
     public bool ReadOnly { get; init; }
 
-    /// <summary>O_DIRECT: past the page cache, straight to the disk. Every request then takes a worker.</summary>
+    /// <summary>Bypasses the page cache with O_DIRECT. Every request then runs on a worker.</summary>
     public bool DirectIo { get; init; }
 
-    /// <summary>An advisory lock for as long as the file is open. Off only for a file that its owner has locked already.</summary>
+    /// <summary>Holds an advisory lock while the file is open. Disable it only if the caller already holds the lock.</summary>
     public bool Lock { get; init; } = true;
 
-    /// <summary>Threads that wait for the disk at most; 1 to 64.</summary>
+    /// <summary>Maximum number of I/O threads, 1 to 64.</summary>
     public int MaxWorkers { get; init; } = 8;
 
-    /// <summary>Tells the next process if this one dies during a slow flush. Null: that is not noted.</summary>
+    /// <summary>Lets the next process detect that this one died during a slow flush.</summary>
     public SlowFlushNote? SlowFlush { get; init; }
 
     public static RawFileOptions Default { get; } = new();
 }
 
-/// <summary>How a cached read is tried.</summary>
 internal enum ReadPath
 {
     /// <summary>preadv2 with RWF_NOWAIT, then a worker.</summary>
     TryCached,
 
-    /// <summary>The file lives in memory (tmpfs): a plain pread does not wait. Only swapped-out pages make it.</summary>
+    /// <summary>On tmpfs, pread blocks only for swapped-out pages.</summary>
     InMemory,
 
-    /// <summary>The file system knows no RWF_NOWAIT: every read goes to a worker.</summary>
+    /// <summary>The file system does not support RWF_NOWAIT: every read goes to a worker.</summary>
     Worker,
 
     /// <summary>O_DIRECT: everything goes to a worker.</summary>
     Direct,
 }
 
-/// <summary>What was found out about a file when it was opened.</summary>
 internal sealed record FileFacts(
     string Path,
     bool IsBlockDevice,

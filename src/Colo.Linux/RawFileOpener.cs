@@ -5,18 +5,18 @@ using Colo.Linux.Native;
 
 namespace Colo.Linux;
 
-/// <summary>Opens, locks and looks over a file before it becomes a disk; every refusal is a <see cref="FileOpenException"/>.</summary>
+/// <summary>Opens, locks and probes a file. Reports failures as <see cref="FileOpenException"/>.</summary>
 internal static class RawFileOpener
 {
     private const int MaxWorkersAllowed = 64;
 
-    /// <summary>Where nobody tells: no disk in use has larger blocks, and it is the page.</summary>
+    /// <summary>Used if the kernel reports no block size. No common disk has larger blocks.</summary>
     private const int AssumedBlockBytes = 4096;
 
     public static RawFile Open(string path, RawFileOptions options)
     {
-        // O_NONBLOCK: a FIFO would hold us here for ever; files and disks do not look at it. O_EXCL without O_CREAT: a block device that
-        // is mounted, or that another has opened so, refuses; for files it says nothing.
+        // O_NONBLOCK prevents a FIFO from blocking the open. O_EXCL without O_CREAT rejects a block device that is mounted or opened
+        // exclusively. Regular files ignore both.
         int access = options.ReadOnly ? Constants.O_RDONLY : Constants.O_RDWR | Constants.O_EXCL;
         return OpenWith(path, options, access | Constants.O_NONBLOCK, static _ => { });
     }
@@ -26,7 +26,7 @@ internal static class RawFileOpener
         ArgumentOutOfRangeException.ThrowIfNegative(lengthBytes);
         if (options.ReadOnly)
         {
-            throw new ArgumentException("a file is created to be written", nameof(options));
+            throw new ArgumentException("a new file cannot be read-only", nameof(options));
         }
 
         bool created = false;
@@ -35,7 +35,7 @@ internal static class RawFileOpener
             return OpenWith(path, options, Constants.O_RDWR | Constants.O_CREAT | Constants.O_EXCL, descriptor =>
             {
                 created = true;
-                Shape(descriptor, path, lengthBytes, preallocate);
+                SetInitialLength(descriptor, path, lengthBytes, preallocate);
             });
         }
         catch (FileOpenException) when (created)
@@ -62,15 +62,15 @@ internal static class RawFileOpener
         FileDescriptor descriptor = new(fd);
         try
         {
-            // The kind before the lock: others lock what is no disk, such as /dev/null, for their own reasons.
-            RefuseWhatIsNoDisk(descriptor, fullPath);
+            // Check the type before locking, because unrelated programs lock files such as /dev/null.
+            RequireFileOrBlockDevice(descriptor, fullPath);
             if (options.Lock)
             {
                 FileLocks.Take(descriptor, fullPath, exclusive: !options.ReadOnly);
             }
 
             afterLock(descriptor);
-            return new RawFile(descriptor, LookOver(descriptor, fullPath, options), options.MaxWorkers, options.SlowFlush);
+            return new RawFile(descriptor, Probe(descriptor, fullPath, options), options.MaxWorkers, options.SlowFlush);
         }
         catch
         {
@@ -79,7 +79,7 @@ internal static class RawFileOpener
         }
     }
 
-    private static void Shape(FileDescriptor descriptor, string path, long lengthBytes, bool preallocate)
+    private static void SetInitialLength(FileDescriptor descriptor, string path, long lengthBytes, bool preallocate)
     {
         BlockStatus status = descriptor.SetLength(lengthBytes);
         if (status == BlockStatus.Ok && preallocate && lengthBytes > 0)
@@ -106,7 +106,7 @@ internal static class RawFileOpener
         }
     }
 
-    private static void RefuseWhatIsNoDisk(FileDescriptor descriptor, string path)
+    private static void RequireFileOrBlockDevice(FileDescriptor descriptor, string path)
     {
         if (KindOf(Stat(descriptor, path)) is not (Constants.S_IFREG or Constants.S_IFBLK))
         {
@@ -117,12 +117,12 @@ internal static class RawFileOpener
     private static StatxBuffer Stat(FileDescriptor descriptor, string path)
     {
         int errno = descriptor.Stat(out StatxBuffer stat);
-        return errno == 0 ? stat : throw Failed(FileOpenError.Other, path, "cannot be looked at", errno);
+        return errno == 0 ? stat : throw Failed(FileOpenError.Other, path, "statx failed", errno);
     }
 
     private static int KindOf(in StatxBuffer stat) => stat.Mode & Constants.S_IFMT;
 
-    private static FileFacts LookOver(FileDescriptor descriptor, string path, RawFileOptions options)
+    private static FileFacts Probe(FileDescriptor descriptor, string path, RawFileOptions options)
     {
         StatxBuffer stat = Stat(descriptor, path);
         bool isBlockDevice = KindOf(stat) == Constants.S_IFBLK;
@@ -155,11 +155,11 @@ internal static class RawFileOpener
             return sector;
         }
 
-        // A file system that does not say how O_DIRECT is to be aligned (before Linux 6.1) gets what satisfies all of them.
+        // Linux before 6.1 does not report the O_DIRECT alignment.
         return directIo && stat.DirectOffsetAlignment > 0 ? (int)stat.DirectOffsetAlignment : AssumedBlockBytes;
     }
 
-    /// <summary>One byte tells whether the file system knows RWF_NOWAIT; an empty file reads nothing and knows it just as well.</summary>
+    /// <summary>Reads one byte to test for RWF_NOWAIT. That also works on an empty file.</summary>
     private static ReadPath ReadPathOf(FileDescriptor descriptor)
     {
         if (descriptor.FileSystemMagic() is Constants.TMPFS_MAGIC or Constants.RAMFS_MAGIC)
@@ -172,20 +172,20 @@ internal static class RawFileOpener
             : ReadPath.TryCached;
     }
 
-    /// <summary>Punches where there is nothing: behind the end.</summary>
+    /// <summary>Punches a hole past the end of the file, where it destroys no data.</summary>
     private static bool CanPunchHoles(FileDescriptor descriptor, long lengthBytes) => descriptor.Allocate(
         Constants.FALLOC_FL_PUNCH_HOLE | Constants.FALLOC_FL_KEEP_SIZE,
         new BlockRange((lengthBytes / AssumedBlockBytes + 1) * AssumedBlockBytes, AssumedBlockBytes)) == BlockStatus.Ok;
 
     private static FileOpenException OpenFailed(string path, RawFileOptions options, int errno) => errno switch
     {
-        Errno.ENOENT or Errno.ENOTDIR => Failed(FileOpenError.NotFound, path, "is not there", errno),
-        Errno.EEXIST => Failed(FileOpenError.AlreadyExists, path, "exists already and is not overwritten; open or remove it", errno),
+        Errno.ENOENT or Errno.ENOTDIR => Failed(FileOpenError.NotFound, path, "does not exist", errno),
+        Errno.EEXIST => Failed(FileOpenError.AlreadyExists, path, "already exists", errno),
         Errno.EISDIR or Errno.ENXIO => Failed(FileOpenError.NotADisk, path, "is neither a regular file nor a block device", errno),
-        Errno.EBUSY => Failed(FileOpenError.Busy, path, "is in use by the kernel (mounted?) or held exclusively by another", errno),
+        Errno.EBUSY => Failed(FileOpenError.Busy, path, "is in use by the kernel (mounted?) or held exclusively by another process", errno),
         Errno.ENOSPC or Errno.EDQUOT => Failed(FileOpenError.NoSpace, path, "there is no space to create it", errno),
         Errno.EPERM or Errno.EACCES or Errno.EROFS =>
-            Failed(FileOpenError.AccessDenied, path, options.ReadOnly ? "may not be read" : "may not be written (read-only would do?)", errno),
+            Failed(FileOpenError.AccessDenied, path, options.ReadOnly ? "is not readable" : "is not writable", errno),
         Errno.EINVAL when options.DirectIo =>
             Failed(FileOpenError.DirectIoUnsupported, path, "its file system refuses O_DIRECT; open it through the page cache", errno),
         _ => Failed(FileOpenError.Other, path, "cannot be opened", errno),
@@ -195,19 +195,19 @@ internal static class RawFileOpener
         new(error, path, $"{cause} ({Marshal.GetPInvokeErrorMessage(errno)})");
 }
 
-/// <summary>What the kernel tells of a block device under /sys: a device cannot be probed without changing it.</summary>
+/// <summary>Reads the limits of a block device from /sys. Probing the device would change its data.</summary>
 internal static class BlockQueue
 {
     public static bool CanZeroAndDiscard(StatxBuffer stat) =>
         Limit(stat, "discard_max_bytes") > 0 && Limit(stat, "write_zeroes_max_bytes") > 0;
 
-    /// <summary>A partition has no queue of its own; its disk, one folder up, has.</summary>
+    /// <summary>A partition uses the queue of its disk, one directory up.</summary>
     private static long Limit(StatxBuffer stat, string name)
     {
         string device = string.Create(CultureInfo.InvariantCulture, $"/sys/dev/block/{stat.RdevMajor}:{stat.RdevMinor}");
         foreach (string queue in new[] { "queue", "../queue" })
         {
-            // The link must be followed before "..": the text of the path would lead elsewhere.
+            // Resolve the link first, because .NET would resolve ".." textually.
             string real = Directory.ResolveLinkTarget(device, returnFinalTarget: true)?.FullName ?? device;
             string path = Path.Combine(real, queue, name);
             if (File.Exists(path))

@@ -1,15 +1,15 @@
 namespace Colo.Linux;
 
 /// <summary>
-/// A file that exists while a flush takes longer than usual, and after one that failed. If written data is lost, Linux reports it once, to the flush that
-/// is waiting. If that process is dead by then, the next one learns of the possible loss from this file. It must lie in memory, because a disk that hangs could not
-/// store it.
+/// A file that exists while a flush takes longer than usual, and after one that failed. If written data is lost, Linux reports it once,
+/// to the flush that is waiting. If that process is dead by then, the next one learns of the possible loss from this file. It must be on
+/// a tmpfs, because a disk that hangs could not store it.
 /// </summary>
-/// <param name="path">Of the file. Without its directory nothing is noted.</param>
+/// <param name="path">If its directory is missing, no file is written.</param>
 public sealed class SlowFlushNote(string path)
 {
     /// <summary>A disk tries for longer than this before it gives up a write. So ordinary flushes make no file.</summary>
-    private static readonly TimeSpan Usual = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan SlowThreshold = TimeSpan.FromMilliseconds(300);
 
     private readonly Lock gate = new();
     private int slow;
@@ -33,7 +33,7 @@ public sealed class SlowFlushNote(string path)
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // There may be no memory for files.
+            // The tmpfs may be missing or full.
         }
     }
 
@@ -47,10 +47,10 @@ public sealed class SlowFlushNote(string path)
         public Flush(SlowFlushNote note)
         {
             this.note = note;
-            late = new Timer(_ => Note(), null, Usual, Timeout.InfiniteTimeSpan);
+            late = new Timer(_ => Note(), null, SlowThreshold, Timeout.InfiniteTimeSpan);
         }
 
-        /// <param name="hasLost">Data was lost, and stays lost until the disk is opened anew.</param>
+        /// <param name="hasLost">Data was lost, and stays lost until the disk is reopened.</param>
         public void End(bool hasLost)
         {
             late.Dispose();

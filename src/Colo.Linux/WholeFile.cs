@@ -3,18 +3,17 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// Replaces a small file whole or not at all: written beside it, synced, renamed over it. A reserve file beside it lets the next write succeed on a full
-/// disk. Two writers must not work on one path at the same time.
+/// Replaces a small file atomically: writes a temporary file, syncs it and renames it. An optional reserve file lets the next write
+/// succeed on a full disk. Allows one writer per path.
 /// </summary>
 public static class WholeFile
 {
-    /// <param name="path">Its directory exists, and is synced by the caller where the new name must survive a power cut.</param>
-    /// <param name="content">All of it.</param>
-    /// <param name="reserveBytes">Size of the reserve that is kept from now on, at least that of the largest content. 0: none is made.</param>
-    /// <exception cref="IOException">The old content stands, or the new one that is not known to be durable.</exception>
+    /// <param name="path">The directory must exist. The caller syncs it if the rename must survive a power cut.</param>
+    /// <param name="reserveBytes">Size of the reserve file, at least that of the largest content. 0 creates none.</param>
+    /// <exception cref="IOException">The file has the old content, or new content that may not be durable.</exception>
     public static void Replace(string path, ReadOnlySpan<byte> content, int reserveBytes = 0)
     {
-        // One name: what a crash leaves behind is overwritten by the next write, and never read.
+        // The name is fixed, so the next write replaces a temporary file that a crash left.
         string temporary = Temporary(path);
         string reserve = Reserve(path);
         try
@@ -33,7 +32,9 @@ public static class WholeFile
         FillReserve(path, reserveBytes);
     }
 
-    /// <summary>Makes the reserve if there is none. Written and not only allocated: a file system may need room to write into what was merely allocated.</summary>
+    /// <summary>
+    /// Creates the reserve if it is missing. Writes zeroes, because writing to a preallocated extent may still need space.
+    /// </summary>
     public static void FillReserve(string path, int reserveBytes)
     {
         FileInfo reserve = new(Reserve(path));
@@ -44,17 +45,17 @@ public static class WholeFile
 
         try
         {
-            // Under its name only if it is on disk: a reserve whose fsync failed has no blocks to rely on.
+            // Rename only after fsync has succeeded. Otherwise the reserve may have no blocks.
             Write(PrivateFile.Create(Temporary(path)), Temporary(path), new byte[reserveBytes]);
             File.Move(Temporary(path), reserve.FullName, overwrite: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // No room now, or the disk fails. The next write overwrites what there is of it, and then tries again.
+            // The disk is full or failing. The next write retries.
         }
     }
 
-    /// <summary>With what stands beside it.</summary>
+    /// <summary>Also deletes the temporary file and the reserve.</summary>
     public static void Delete(string path)
     {
         File.Delete(Temporary(path));

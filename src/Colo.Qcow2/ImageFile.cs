@@ -10,7 +10,6 @@ namespace Colo.Qcow2;
 /// </summary>
 public interface IImageFile : IDisposable
 {
-    /// <summary>For messages.</summary>
     string Path { get; }
 
     bool IsReadOnly { get; }

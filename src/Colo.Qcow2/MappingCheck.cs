@@ -5,9 +5,9 @@ using Colo.Blocks;
 namespace Colo.Qcow2;
 
 /// <summary>
-/// Reads all mapping tables once when an image is opened, and rejects what cannot be used: compressed clusters, offsets outside the file, tables
-/// that share a cluster, data that is mapped onto a table. Later look-ups trust the tables. The cost is one read of every L2 table, 128 MiB for a
-/// full disk of 1 TiB.
+/// Reads all mapping tables once when an image is opened, and rejects what cannot be used: compressed clusters, offsets outside the file,
+/// tables that share a cluster, data that is mapped onto a table. Later look-ups trust the tables. The cost is one read of every L2
+/// table, 128 MiB for a full disk of 1 TiB.
 /// </summary>
 internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
 {
@@ -33,7 +33,8 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
             // Only a writer uses the refcounts.
             Claim(geometry.ClusterBytes, geometry.ClusterBytes, 48, "refcount table");
             ulong[] blocks = ReadWords(geometry.ClusterBytes, geometry.ClusterBytes / 8);
-            Require(blocks[0] == 2 * (ulong)geometry.ClusterBytes, Qcow2Fault.InvalidField, geometry.ClusterBytes, "the first refcount block is not in the third cluster");
+            Require(blocks[0] == 2 * (ulong)geometry.ClusterBytes, Qcow2Fault.InvalidField, geometry.ClusterBytes,
+                "the first refcount block is not in the third cluster");
             ClaimAll(blocks, geometry.ClusterBytes, "refcount block");
         }
 
@@ -73,9 +74,12 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
         L2Entry entry = L2Entry.Decode(word, bitmap, geometry.ExtendedL2);
         Require((entry.Data & entry.Zero) == 0, Qcow2Fault.InvalidField, at, "a subcluster is both allocated and zero");
         Require(entry.Data == 0 || entry.FileOffset != 0, Qcow2Fault.InvalidField, at, "subclusters are allocated without a cluster");
-        Require(geometry.OffsetInCluster(entry.FileOffset) == 0, Qcow2Fault.Misaligned, at, "the offset of a data cluster is not a multiple of the cluster size");
-        Require(entry.FileOffset <= fileEnd - geometry.ClusterBytes, Qcow2Fault.OutOfFile, at, "a data cluster is past the end of the file");
-        Require(entry.FileOffset == 0 || !tables.Contains(entry.FileOffset >> geometry.ClusterBits), Qcow2Fault.Overlap, at, "data is mapped onto a table");
+        Require(geometry.OffsetInCluster(entry.FileOffset) == 0, Qcow2Fault.Misaligned, at,
+            "the offset of a data cluster is not a multiple of the cluster size");
+        Require(
+            entry.FileOffset <= fileEnd - geometry.ClusterBytes, Qcow2Fault.OutOfFile, at, "a data cluster is past the end of the file");
+        Require(entry.FileOffset == 0 || !tables.Contains(entry.FileOffset >> geometry.ClusterBits), Qcow2Fault.Overlap, at,
+            "data is mapped onto a table");
         AllocatedBytes += (long)BitOperations.PopCount(entry.Data) << geometry.GrainBits;
     }
 
@@ -86,7 +90,8 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
         {
             if (entries[i] != 0)
             {
-                Require((entries[i] & ReservedTableBits) == 0, Qcow2Fault.InvalidField, table + (i * 8L), "reserved bits of a table entry are set");
+                Require((entries[i] & ReservedTableBits) == 0, Qcow2Fault.InvalidField, table + (i * 8L),
+                    "reserved bits of a table entry are set");
                 Claim((long)(entries[i] & L2Entry.OffsetMask), geometry.ClusterBytes, table + (i * 8L), what);
             }
         }
@@ -97,7 +102,8 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
     {
         if (geometry.OffsetInCluster(offset) != 0)
         {
-            throw Error(Qcow2Fault.Misaligned, at, $"the {what} is at {offset}, which is not a multiple of the cluster size {geometry.ClusterBytes}");
+            throw Error(Qcow2Fault.Misaligned, at,
+                $"the {what} is at {offset}, which is not a multiple of the cluster size {geometry.ClusterBytes}");
         }
 
         if (offset > fileEnd - bytes)

@@ -18,8 +18,8 @@ internal enum RunKind
 internal readonly record struct MappedRun(RunKind Kind, long FileOffset, long LengthBytes);
 
 /// <summary>
-/// The L2 entry of one cluster. A bit of <paramref name="Data"/> or <paramref name="Zero"/> stands for a grain, never both for the same one.
-/// <paramref name="FileOffset"/> is 0 if the cluster has no place in the file.
+/// The L2 entry of one cluster. A bit of <paramref name="Data"/> or <paramref name="Zero"/> stands for a grain, never both for the same
+/// one. <paramref name="FileOffset"/> is 0 if the cluster is not allocated in the file.
 /// </summary>
 internal readonly record struct L2Entry(long FileOffset, uint Data, uint Zero)
 {
@@ -56,7 +56,9 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
     /// <summary>Links an L2 table, after the L1 entry was written to the file.</summary>
     public void SetTable(long diskOffset, long tableOffset) => Volatile.Write(ref l1[geometry.L1Index(diskOffset)], (ulong)tableOffset);
 
-    /// <summary>The longest run of one kind from an offset on that is contiguous in the file. It ends at the end of the slice at the latest.</summary>
+    /// <summary>
+    /// The longest run of one kind from an offset on that is contiguous in the file. It ends at the end of the slice at the latest.
+    /// </summary>
     public MappedRun Find(long diskOffset, long maximumBytes)
     {
         if (TableOffset(diskOffset) == 0)
@@ -107,7 +109,8 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
 
         slice = new L2Slice(geometry, geometry.L1Index(diskOffset), geometry.SliceIndex(diskOffset));
         byte[] bytes = ArrayPool<byte>.Shared.Rent(geometry.SliceBytes);
-        BlockStatus status = file.Read(TableOffset(diskOffset) + ((long)slice.SliceIndex * geometry.SliceBytes), bytes.AsSpan(0, geometry.SliceBytes));
+        BlockStatus status =
+            file.Read(TableOffset(diskOffset) + ((long)slice.SliceIndex * geometry.SliceBytes), bytes.AsSpan(0, geometry.SliceBytes));
         if (status == BlockStatus.Ok)
         {
             slice.Fill(bytes);
@@ -120,7 +123,8 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
 
     /// <summary>Offset in the file of an entry of a slice.</summary>
     public long EntryOffset(L2Slice slice, int index) =>
-        (long)(l1[slice.L1Index] & L2Entry.OffsetMask) + ((long)slice.SliceIndex * geometry.SliceBytes) + ((long)index * geometry.EntryBytes);
+        (long)(l1[slice.L1Index] & L2Entry.OffsetMask) + ((long)slice.SliceIndex * geometry.SliceBytes)
+        + ((long)index * geometry.EntryBytes);
 
     public void Clear()
     {
@@ -182,7 +186,8 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
 }
 
 /// <summary>
-/// A part of an L2 table in memory. Readers take no lock, so an entry's offset is stored before the bitmap that refers to it, and read after it.
+/// A part of an L2 table in memory. Readers take no lock, so an entry's offset is stored before the bitmap that refers to it, and read
+/// after it.
 /// </summary>
 internal sealed class L2Slice(Geometry geometry, int l1Index, int sliceIndex)
 {

@@ -1,6 +1,5 @@
 namespace Colo.Qcow2;
 
-/// <summary>Why an image is rejected.</summary>
 public enum Qcow2Fault
 {
     NotQcow2,
@@ -8,7 +7,7 @@ public enum Qcow2Fault
     /// <summary>A version, a feature, encryption, compression or an external data file that this project does not read.</summary>
     Unsupported,
 
-    /// <summary>The image can be read. It has not the layout of a checkpoint buffer, so it cannot be written.</summary>
+    /// <summary>The image is read-only, because it does not have the layout of a checkpoint buffer.</summary>
     NotWritable,
 
     /// <summary>QEMU marked the image corrupt.</summary>
@@ -20,16 +19,13 @@ public enum Qcow2Fault
     /// <summary>A size is above QEMU's limits.</summary>
     TooLarge,
 
-    /// <summary>An offset is not a multiple of the cluster size.</summary>
     Misaligned,
 
-    /// <summary>An offset is past the end of the file.</summary>
     OutOfFile,
 
     /// <summary>Two tables share a cluster, or data is mapped onto a table.</summary>
     Overlap,
 
-    /// <summary>The file cannot be read or written.</summary>
     Io,
 }
 

@@ -4,7 +4,9 @@ using Colo.Blocks;
 
 namespace Colo.Qcow2;
 
-/// <summary>The fields of a header that this project uses, each within its limits (QEMU's docs/interop/qcow2, "Header"). The limits are QEMU's.</summary>
+/// <summary>
+/// The fields of a header that this project uses, each within its limits (QEMU's docs/interop/qcow2, "Header"). The limits are QEMU's.
+/// </summary>
 internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskBytes, int L1Entries, long L1Offset, string? BackingFile)
 {
     public const int MaximumClusterBits = 21;
@@ -39,11 +41,14 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         uint version = U32(4);
         Require(version is 2 or 3, Qcow2Fault.Unsupported, 4, $"version {version}; 2 and 3 are supported");
         uint encryption = U32(32);
-        Require(encryption == 0, Qcow2Fault.Unsupported, 32, $"the image is encrypted (method {encryption}); encrypted images are not supported");
+        Require(encryption == 0, Qcow2Fault.Unsupported, 32,
+            $"the image is encrypted (method {encryption}); encrypted images are not supported");
 
         ulong features = version == 2 ? 0 : U64(72);
-        Require((features & Corrupt) == 0, Qcow2Fault.MarkedCorrupt, 72, "the image is marked corrupt; repair it with `qemu-img check -r all` first");
-        Require((features & ExternalDataFile) == 0, Qcow2Fault.Unsupported, 72, "the image keeps its data in another file; this is not supported");
+        Require((features & Corrupt) == 0, Qcow2Fault.MarkedCorrupt, 72,
+            "the image is marked corrupt; repair it with `qemu-img check -r all` first");
+        Require((features & ExternalDataFile) == 0, Qcow2Fault.Unsupported, 72,
+            "the image keeps its data in another file; this is not supported");
         ulong unknown = features & ~(Dirty | CompressionType | ExtendedL2);
         Require(unknown == 0, Qcow2Fault.Unsupported, 72, $"unknown incompatible features 0x{unknown:x}");
 
@@ -55,21 +60,25 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         Geometry geometry = new((int)clusterBits, extended);
 
         ulong diskBytes = U64(24);
-        Require(diskBytes <= long.MaxValue - (1 << MaximumClusterBits), Qcow2Fault.TooLarge, 24, $"the disk has {diskBytes} bytes; less than 2^63 are allowed");
+        Require(diskBytes <= long.MaxValue - (1 << MaximumClusterBits), Qcow2Fault.TooLarge, 24,
+            $"the disk has {diskBytes} bytes; less than 2^63 are allowed");
         uint l1Entries = U32(36);
         long needed = geometry.L1EntriesFor((long)diskBytes);
-        Require(l1Entries <= MaximumL1Entries, Qcow2Fault.TooLarge, 36, $"the L1 table has {l1Entries} entries; at most {MaximumL1Entries} are allowed");
-        Require(l1Entries >= needed, Qcow2Fault.InvalidField, 36, $"the L1 table has {l1Entries} entries; a disk of {diskBytes} bytes needs {needed}");
+        Require(l1Entries <= MaximumL1Entries, Qcow2Fault.TooLarge, 36,
+            $"the L1 table has {l1Entries} entries; at most {MaximumL1Entries} are allowed");
+        Require(l1Entries >= needed, Qcow2Fault.InvalidField, 36,
+            $"the L1 table has {l1Entries} entries; a disk of {diskBytes} bytes needs {needed}");
 
         return new(geometry, (int)version, (long)diskBytes, (int)l1Entries, (long)(U64(40) & long.MaxValue), BackingName())
         {
             WhyReadOnly =
                 version == 2 ? "it has version 2"
                 : features != ExtendedL2 ? $"it has the incompatible features 0x{features:x} instead of extended L2 entries alone"
-                : U32(96) != RefcountOrder16Bits ? "its refcounts have not 16 bits"
+                : U32(96) != RefcountOrder16Bits ? "its refcounts are not 16 bits wide"
                 : U32(60) != 0 ? "it has internal snapshots"
                 : U64(88) != 0 ? "it has persistent bitmaps or other autoclear features"
-                : U64(40) != (ulong)L1OffsetOf(geometry) || U64(48) != (ulong)geometry.ClusterBytes || U32(56) != 1 ? "its tables are at other places"
+                : U64(40) != (ulong)L1OffsetOf(geometry) || U64(48) != (ulong)geometry.ClusterBytes || U32(56) != 1
+                    ? "its tables are at other offsets"
                 : null,
         };
 
@@ -94,8 +103,10 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
                 return null;
             }
 
-            Require(length <= MaximumBackingNameBytes, Qcow2Fault.TooLarge, 16, $"the backing file name has {length} bytes; at most {MaximumBackingNameBytes} are allowed");
-            Require(offset <= (ulong)geometry.ClusterBytes - length, Qcow2Fault.OutOfFile, 8, $"the backing file name is at {offset}; it must be in the first cluster");
+            Require(length <= MaximumBackingNameBytes, Qcow2Fault.TooLarge, 16,
+                $"the backing file name has {length} bytes; at most {MaximumBackingNameBytes} are allowed");
+            Require(offset <= (ulong)geometry.ClusterBytes - length, Qcow2Fault.OutOfFile, 8,
+                $"the backing file name is at {offset}; it must be in the first cluster");
             byte[] name = new byte[length];
             BlockStatus read = file.Read((long)offset, name);
             Require(read == BlockStatus.Ok, Qcow2Fault.Io, (int)offset, $"the backing file name cannot be read: {read}");
@@ -103,7 +114,9 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         }
     }
 
-    /// <summary>In a checkpoint buffer the header, the refcount table and the first refcount block take a cluster each. The L1 table follows.</summary>
+    /// <summary>
+    /// In a checkpoint buffer the header, the refcount table and the first refcount block take a cluster each. The L1 table follows.
+    /// </summary>
     public static long L1OffsetOf(Geometry geometry) => 3L << geometry.ClusterBits;
 
     /// <summary>The header of a new checkpoint buffer.</summary>

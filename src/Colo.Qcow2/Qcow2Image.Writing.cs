@@ -5,10 +5,11 @@ using Colo.Blocks;
 namespace Colo.Qcow2;
 
 /// <summary>
-/// Writing of checkpoint buffers. Every change reaches the file in an order that leaves a whole image if the process is killed: refcount, data,
-/// L2 entry. The kernel may lose any part of it with the machine. The buffers are worthless then, so there is no barrier between the steps.
-/// <para>A cluster keeps its place until the buffer is emptied. So a grain that has data is written without a lock, and new clusters always come
-/// from behind the end of the file, where they read as zeroes.</para>
+/// Writing of checkpoint buffers. Every change reaches the file in an order that leaves a consistent image if the process is killed:
+/// refcount, data, L2 entry. A power cut may lose any of these writes. The agent discards the buffers then, so there is no barrier
+/// between the steps.
+/// <para>A cluster keeps its offset until the buffer is emptied. So a grain that has data is written without a lock, and new clusters
+/// always come from beyond the end of the file, where they read as zeroes.</para>
 /// </summary>
 public sealed partial class Qcow2Image
 {
@@ -44,13 +45,16 @@ public sealed partial class Qcow2Image
         {
             if (clusterBits is < Qcow2Header.MinimumClusterBitsExtendedL2 or > Qcow2Header.MaximumClusterBits)
             {
-                throw new ArgumentException($"clusterBits is {clusterBits}; {Qcow2Header.MinimumClusterBitsExtendedL2} to {Qcow2Header.MaximumClusterBits} are allowed");
+                throw new ArgumentException(
+                    $"clusterBits is {clusterBits}; "
+                    + $"{Qcow2Header.MinimumClusterBitsExtendedL2} to {Qcow2Header.MaximumClusterBits} are allowed");
             }
 
             Geometry geometry = new(clusterBits, extendedL2: true);
             if (lengthBytes < 0 || geometry.L1EntriesFor(lengthBytes) > Qcow2Header.MaximumL1Entries)
             {
-                throw new ArgumentException($"lengthBytes is {lengthBytes}; 0 to {(long)Qcow2Header.MaximumL1Entries << (2 * clusterBits - 4)} are allowed");
+                throw new ArgumentException(
+                    $"lengthBytes is {lengthBytes}; 0 to {(long)Qcow2Header.MaximumL1Entries << (2 * clusterBits - 4)} are allowed");
             }
 
             int l1Entries = (int)geometry.L1EntriesFor(lengthBytes);
@@ -67,7 +71,7 @@ public sealed partial class Qcow2Image
                 throw new Qcow2Exception(Qcow2Fault.Io, file.Path, 0, $"the image cannot be written: {status}");
             }
 
-            image.StartBehindTables();
+            image.ResetAllocation();
             return image;
         }
         catch
@@ -83,7 +87,7 @@ public sealed partial class Qcow2Image
         return new(status == BlockStatus.Ok ? Finish(Write(offsetBytes, source.Span), flags) : status);
     }
 
-    /// <summary>Zeroes take no room in the buffer, except where it has data already: there zero bytes are written.</summary>
+    /// <summary>Zeroes take no space in the buffer, except where it has data already: there zero bytes are written.</summary>
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
     {
         BlockStatus status = CheckWritable(range.Offset, range.Length);
@@ -112,7 +116,10 @@ public sealed partial class Qcow2Image
     public ValueTask<BlockStatus> FlushAsync() =>
         new(isClosed ? BlockStatus.Shutdown : file.IsReadOnly ? BlockStatus.Ok : file.Flush());
 
-    /// <summary>The cost does not depend on how much is mapped. After a kill during the call, the image is whole and may still have some grains.</summary>
+    /// <summary>
+    /// The cost does not depend on how much is mapped. After a kill during the call, the image is consistent and may still have some
+    /// grains.
+    /// </summary>
     public ValueTask<BlockStatus> MakeEmptyAsync()
     {
         BlockStatus status = CheckWritable(0, 0);
@@ -129,14 +136,14 @@ public sealed partial class Qcow2Image
                 return new(status);
             }
 
-            // Nothing refers to the old clusters any more. If a later step fails, they are leaked: allocation goes on behind them.
+            // Nothing refers to the old clusters any more. If a later step fails, they are leaked: allocation continues after them.
             mapping.Clear();
             nextCluster = reservedEnd;
             status = WriteEmptyRefcounts(reservedEnd);
             status = status == BlockStatus.Ok ? file.SetLength((long)TableClusters << geometry.ClusterBits) : status;
             if (status == BlockStatus.Ok)
             {
-                StartBehindTables();
+                ResetAllocation();
             }
 
             return new(status);
@@ -185,8 +192,8 @@ public sealed partial class Qcow2Image
     }
 
     /// <summary>
-    /// Writes grains that have no data yet, in one cluster that has a place in the file or in a row of new ones. The data is written under the lock,
-    /// so that two writes to parts of one new grain do not lose each other's bytes.
+    /// Writes grains that have no data yet, in one allocated cluster or in consecutive new ones. The data is written under the lock, so
+    /// that two writes to parts of one new grain do not lose each other's bytes.
     /// </summary>
     private BlockStatus WriteNew(long offset, ReadOnlySpan<byte> source, out int length)
     {
@@ -256,7 +263,10 @@ public sealed partial class Qcow2Image
             (slice[index + (int)(at >> geometry.ClusterBits)].Data >> (int)(geometry.OffsetInCluster(at) >> geometry.GrainBits) & 1) != 0;
     }
 
-    /// <summary>Marks the grains of one slice that have no data as zero. They have no other content, so this covers a grain at either end as a whole.</summary>
+    /// <summary>
+    /// Marks the grains of one slice that have no data as zero. They have no other content, so this covers a grain at either end as a
+    /// whole.
+    /// </summary>
     private BlockStatus MarkZero(long from, long to)
     {
         lock (changes)
@@ -312,7 +322,9 @@ public sealed partial class Qcow2Image
         {
             int count = 1;
             BlockStatus status = Allocate(ref count, out long table);
-            status = status == BlockStatus.Ok ? WriteWord(header.L1Offset + (geometry.L1Index(offset) * 8L), (ulong)table | L2Entry.Copied) : status;
+            status = status == BlockStatus.Ok
+                ? WriteWord(header.L1Offset + (geometry.L1Index(offset) * 8L), (ulong)table | L2Entry.Copied)
+                : status;
             if (status != BlockStatus.Ok)
             {
                 slice = null!;
@@ -346,7 +358,10 @@ public sealed partial class Qcow2Image
         return status;
     }
 
-    /// <summary>Takes clusters in a row, at least one and at most <paramref name="count"/>. If the caller fails to use them, they are leaked.</summary>
+    /// <summary>
+    /// Allocates consecutive clusters, at least one and at most <paramref name="count"/>. If the caller fails to use them, they are
+    /// leaked.
+    /// </summary>
     private BlockStatus Allocate(ref int count, out long offset)
     {
         offset = 0;
@@ -370,7 +385,8 @@ public sealed partial class Qcow2Image
     {
         long refcountsPerBlock = geometry.ClusterBytes / 2;
         long first = reservedEnd;
-        int count = (int)Math.Min(Math.Min(ReservedBytes >> geometry.ClusterBits, MaximumReservedClusters), refcountsPerBlock - (first % refcountsPerBlock));
+        int count = (int)Math.Min(
+            Math.Min(ReservedBytes >> geometry.ClusterBits, MaximumReservedClusters), refcountsPerBlock - (first % refcountsPerBlock));
         if (first / refcountsPerBlock >= geometry.ClusterBytes / 8)
         {
             // The refcount table is full: 128 TiB at the default cluster size.
@@ -388,7 +404,9 @@ public sealed partial class Qcow2Image
         return status;
     }
 
-    /// <summary>Sets the refcounts of a run of clusters. If their refcount block does not exist, the first of them becomes that block.</summary>
+    /// <summary>
+    /// Sets the refcounts of a run of clusters. If their refcount block does not exist, the first of them becomes that block.
+    /// </summary>
     private BlockStatus WriteRefcounts(long first, int count, ushort value, out bool tookFirst)
     {
         long refcountsPerBlock = geometry.ClusterBytes / 2;
@@ -423,7 +441,7 @@ public sealed partial class Qcow2Image
         return status == BlockStatus.Ok ? file.Write(2L << geometry.ClusterBits, counts) : status;
     }
 
-    private void StartBehindTables()
+    private void ResetAllocation()
     {
         nextCluster = reservedEnd = TableClusters;
         Interlocked.Exchange(ref allocatedBytes, (long)TableClusters << geometry.ClusterBits);

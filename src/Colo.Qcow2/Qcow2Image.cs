@@ -8,8 +8,8 @@ namespace Colo.Qcow2;
 public sealed record Qcow2Backing(string Path, string Format);
 
 /// <summary>
-/// A qcow2 image: a checkpoint buffer, which is created and written here, or an image from elsewhere, which is opened read-only. Ranges without
-/// data read as zeroes, also if the header names a backing file. Owns its file. All requests complete synchronously.
+/// A qcow2 image: a checkpoint buffer, which is created and written here, or an image from elsewhere, which is opened read-only. Ranges
+/// without data read as zeroes, also if the header names a backing file. Owns its file. All requests complete synchronously.
 /// </summary>
 public sealed partial class Qcow2Image : IOverlayDevice
 {
@@ -39,14 +39,14 @@ public sealed partial class Qcow2Image : IOverlayDevice
 
     public int GrainBytes => geometry.GrainBytes;
 
-    /// <summary>Size of the grains with data and of the tables.</summary>
     public long AllocatedBytes => Interlocked.Read(ref allocatedBytes);
 
     /// <summary>The file that holds the content of all holes, as the header names it. It is not opened.</summary>
     public string? BackingFile => header.BackingFile;
 
     /// <summary>Opens an image, for writing unless the file is read-only. Disposes the file if that fails.</summary>
-    /// <exception cref="Qcow2Exception">The image is damaged or not supported, or it is to be written and is not a checkpoint buffer.</exception>
+    /// <exception cref="Qcow2Exception">The image is damaged or not supported, or it is to be written and is not a checkpoint
+    /// buffer.</exception>
     public static Qcow2Image Open(IImageFile file, int cacheBytes = DefaultCacheBytes)
     {
         try
@@ -54,7 +54,8 @@ public sealed partial class Qcow2Image : IOverlayDevice
             Qcow2Header header = Qcow2Header.Read(file);
             if (header.WhyReadOnly is { } reason && !file.IsReadOnly)
             {
-                throw new Qcow2Exception(Qcow2Fault.NotWritable, file.Path, 0, $"the image can only be opened read-only: {reason}. Only checkpoint buffers are written");
+                throw new Qcow2Exception(Qcow2Fault.NotWritable, file.Path, 0,
+                    $"the image can only be opened read-only: {reason}. Only checkpoint buffers are written");
             }
 
             MappingCheck check = new(file, header);

@@ -24,12 +24,13 @@ public sealed record NamedDescriptors(string Name, IReadOnlyList<SafeFileHandle>
 }
 
 /// <summary>
-/// A unix socket that passes descriptors from process to process (SCM_RIGHTS). All calls block. What was sent arrives even if the sender dies at once.
+/// A unix socket that passes descriptors from process to process (SCM_RIGHTS). All calls block. What was sent arrives even if the sender
+/// dies at once.
 /// </summary>
 /// <param name="socket">Of the type Seqpacket; owned.</param>
 public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 {
-    /// <summary>The most descriptors in one message. The kernel accepts 253.</summary>
+    /// <summary>Limit per message. The kernel accepts 253.</summary>
     public const int MaxDescriptors = 16;
 
     /// <summary>The longest name in UTF-8, as for a file.</summary>
@@ -62,7 +63,7 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
         ArgumentOutOfRangeException.ThrowIfGreaterThan(message.Descriptors.Count, MaxDescriptors);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Encoding.UTF8.GetByteCount(message.Name), MaxNameBytes);
 
-        // A message of no bytes could not be told from the end of the file: the name ends with a zero.
+        // Terminate the name with NUL, because an empty message would look like the end of the stream.
         byte* name = stackalloc byte[MaxNameBytes + 1];
         int length = Encoding.UTF8.GetBytes(message.Name, new Span<byte>(name, MaxNameBytes));
         name[length] = 0;
@@ -125,7 +126,7 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
         if ((header.Flags & (Constants.MSG_TRUNC | Constants.MSG_CTRUNC)) != 0)
         {
             message.Dispose();
-            throw new IOException($"'{message.Name}' did not arrive whole");
+            throw new IOException($"'{message.Name}' was truncated");
         }
 
         return message;

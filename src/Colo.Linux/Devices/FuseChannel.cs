@@ -5,13 +5,13 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// A descriptor of /dev/fuse: requests of the kernel come from it, answers go to it. The file system lives until the last descriptor is closed, in whichever
-/// process that is.
+/// A descriptor of /dev/fuse: requests of the kernel come from it, answers go to it. The file system lives until the last descriptor is
+/// closed, in whichever process that is.
 /// </summary>
 /// <param name="descriptor">Owned.</param>
 public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
 {
-    /// <summary>With this bit, an answer is one to the question whether to interrupt the request (FUSE_INT_REQ_BIT).</summary>
+    /// <summary>FUSE_INT_REQ_BIT marks the reply to an interrupt request.</summary>
     private const ulong InterruptBit = 1;
 
     public SafeFileHandle Descriptor => descriptor;

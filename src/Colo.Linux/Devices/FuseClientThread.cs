@@ -4,9 +4,9 @@ using Colo.Linux.Native;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// Runs calls that wait for an answer of this very process. If the process is killed during such a call, the kernel ends the call when the last descriptor of the
-/// file system is closed. It closes the descriptors of a process when the last thread that shares them has ended. So the thread that makes the call must not
-/// share them, or the process would never end.
+/// Runs calls that wait for a FUSE reply from this process. If the process is killed during such a call, the kernel ends the call when
+/// the last descriptor of the file system is closed. It closes the descriptors of a process when the last thread that shares them has
+/// ended. So the thread that makes the call must not share them, or the process would never end.
 /// </summary>
 public static class FuseClientThread
 {
@@ -14,8 +14,9 @@ public static class FuseClientThread
     private static readonly Lock Turn = new();
 
     /// <summary>Waits until the call has returned.</summary>
-    /// <param name="channels">All of the file system that the call uses.</param>
-    /// <param name="call">It must close each descriptor that it opens. Other threads cannot use it, and do not see when it closes one of theirs.</param>
+    /// <param name="channels">All channels of the file system that the call uses.</param>
+    /// <param name="call">It must close each descriptor that it opens. Other threads cannot use it, and do not see when it closes one of
+    /// theirs.</param>
     /// <exception cref="IOException"/>
     public static void Run(IEnumerable<FuseChannel> channels, Action call)
     {
@@ -26,7 +27,7 @@ public static class FuseClientThread
             {
                 try
                 {
-                    LeaveDescriptors(channels);
+                    UnshareDescriptors(channels);
                     call();
                 }
                 catch (Exception e)
@@ -41,11 +42,11 @@ public static class FuseClientThread
         failure?.Throw();
     }
 
-    private static void LeaveDescriptors(IEnumerable<FuseChannel> channels)
+    private static void UnshareDescriptors(IEnumerable<FuseChannel> channels)
     {
         if (Libc.Unshare(Constants.CLONE_FILES) < 0)
         {
-            throw Errno.LastError("a thread cannot have descriptors of its own");
+            throw Errno.LastError("unshare(CLONE_FILES) failed");
         }
 
         foreach (FuseChannel channel in channels)

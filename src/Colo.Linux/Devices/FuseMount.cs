@@ -6,8 +6,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// A FUSE file system that is mounted at no path, so that no other program can find it and hang on it. It ends when this object is disposed and the last file
-/// in it is closed.
+/// A FUSE file system that is mounted at no path, so that no other program can find it and hang on it. It ends when this object is
+/// disposed and the last file in it is closed.
 /// </summary>
 public sealed unsafe class FuseMount : IDisposable
 {
@@ -15,9 +15,7 @@ public sealed unsafe class FuseMount : IDisposable
 
     private FuseMount(SafeFileHandle mount) => this.mount = mount;
 
-    /// <param name="channel">Serves it.</param>
-    /// <param name="source">The name of the device, for /proc only.</param>
-    /// <param name="maxReadBytes">Of one request.</param>
+    /// <param name="source">The device name shown in /proc.</param>
     /// <exception cref="IOException">The kernel has no FUSE, or this process lacks CAP_SYS_ADMIN.</exception>
     public static FuseMount Create(FuseChannel channel, string source, int maxReadBytes)
     {
@@ -30,7 +28,8 @@ public sealed unsafe class FuseMount : IDisposable
         Set(context, "max_read", maxReadBytes.ToString(CultureInfo.InvariantCulture));
         Configure(context, Constants.FSCONFIG_CMD_CREATE, null, null);
         nint fd = Libc.Syscall(
-            Constants.SYS_fsmount, context.DangerousGetHandle(), Constants.FSMOUNT_CLOEXEC, Constants.MOUNT_ATTR_NOSUID | Constants.MOUNT_ATTR_NODEV, 0, 0);
+            Constants.SYS_fsmount, context.DangerousGetHandle(), Constants.FSMOUNT_CLOEXEC,
+            Constants.MOUNT_ATTR_NOSUID | Constants.MOUNT_ATTR_NODEV, 0, 0);
         return new(ToHandle(fd, "fsmount"));
     }
 
@@ -53,7 +52,8 @@ public sealed unsafe class FuseMount : IDisposable
         }
     }
 
-    private static void Set(SafeFileHandle context, string key, string value) => Configure(context, Constants.FSCONFIG_SET_STRING, key, value);
+    private static void Set(SafeFileHandle context, string key, string value) =>
+        Configure(context, Constants.FSCONFIG_SET_STRING, key, value);
 
     private static void Configure(SafeFileHandle context, int command, string? key, string? value)
     {

@@ -5,10 +5,12 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>A loop device of this machine: a block device whose content is a file. It outlives the process that attached the file.</summary>
+/// <summary>
+/// A loop device of this machine: a block device whose content is a file. It outlives the process that attached the file.
+/// </summary>
 public readonly record struct LoopDevice(int Number)
 {
-    /// <summary>Without a limit of its own, a device may have this share of all dirty pages.</summary>
+    /// <summary>The default of max_ratio.</summary>
     private const int AllPercent = 100;
 
     public string Path => string.Create(CultureInfo.InvariantCulture, $"/dev/loop{Number}");
@@ -20,7 +22,8 @@ public readonly record struct LoopDevice(int Number)
         {
             try
             {
-                return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/loop/backing_file")).TrimEnd('\n');
+                return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/loop/backing_file"))
+                    .TrimEnd('\n');
             }
             catch (IOException)
             {
@@ -45,8 +48,8 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>Attaches a file, with direct I/O.</summary>
     /// <param name="file">May be closed afterwards.</param>
     /// <param name="blockBytes">The logical block size: a power of two from 512 to the page size.</param>
-    /// <param name="maxDirtyBytes">How much written data of this device may wait in the page cache. Linux before 6.2 knows only a share of all dirty pages; the device
-    /// then gets the smallest.</param>
+    /// <param name="maxDirtyBytes">How much written data of this device may wait in the page cache. Linux before 6.2 knows only a share
+    /// of all dirty pages; the device then gets the smallest.</param>
     /// <returns>False: another process uses the device.</returns>
     /// <exception cref="IOException">Also if /sys is read-only.</exception>
     public unsafe bool TryAttach(SafeFileHandle file, int blockBytes, long maxDirtyBytes)
@@ -73,7 +76,9 @@ public readonly record struct LoopDevice(int Number)
         }
     }
 
-    /// <summary>Detaches the file, or has the kernel do it when the last user closes the device. A device without a file stays as it is.</summary>
+    /// <summary>
+    /// Detaches the file, or has the kernel do it when the last user closes the device. A device without a file stays as it is.
+    /// </summary>
     /// <exception cref="IOException"/>
     public unsafe void Detach()
     {

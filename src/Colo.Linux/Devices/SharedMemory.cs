@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// Memory that outlives the process: a file without a name (memfd), whose descriptor another process can hold. All its pages are present, writable and locked
-/// in memory from the start, so that no access to them ever causes a page fault.
+/// Memory that outlives the process: a file without a name (memfd), whose descriptor another process can hold. All its pages are present,
+/// writable and locked in memory from the start, so that no access to them ever causes a page fault.
 /// </summary>
 public sealed unsafe class SharedMemory : MemoryManager<byte>
 {
@@ -15,7 +15,7 @@ public sealed unsafe class SharedMemory : MemoryManager<byte>
     private readonly int lengthBytes;
     private byte* start;
 
-    /// <param name="file">Of a <see cref="SharedMemory"/>; owned.</param>
+    /// <param name="file">The memfd. This object owns it.</param>
     /// <exception cref="IOException">It cannot be mapped, or not be locked in memory.</exception>
     public SharedMemory(SafeFileHandle file)
     {
@@ -44,9 +44,7 @@ public sealed unsafe class SharedMemory : MemoryManager<byte>
 
     public SafeFileHandle File { get; }
 
-    /// <param name="name">For /proc only.</param>
-    /// <param name="lengthBytes">The content is zero.</param>
-    /// <exception cref="IOException"/>
+    /// <summary>Creates zeroed memory. The name is shown in /proc.</summary>
     public static SharedMemory Create(string name, int lengthBytes)
     {
         int fd = Libc.MemfdCreate(name, Constants.MFD_CLOEXEC);

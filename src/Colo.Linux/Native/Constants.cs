@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Linux.Native;
 
-/// <summary>Numbers of the kernel's interface, under its own names (x86-64 and arm64).</summary>
+/// <summary>Kernel constants for x86-64 and arm64.</summary>
 internal static class Constants
 {
     public const int O_RDONLY = 0;

@@ -3,7 +3,6 @@ using Colo.Blocks;
 
 namespace Colo.Linux.Native;
 
-/// <summary>errno numbers that are told apart here.</summary>
 internal static class Errno
 {
     public const int EPERM = 1;
@@ -29,7 +28,7 @@ internal static class Errno
     public const int ECONNABORTED = 103;
     public const int EDQUOT = 122;
 
-    /// <summary>What the caller of a device is told; everything unknown is an I/O error, never success.</summary>
+    /// <summary>An unknown errno becomes an I/O error.</summary>
     public static BlockStatus ToStatus(int errno) => errno switch
     {
         EPERM or EACCES or EROFS => BlockStatus.NotPermitted,

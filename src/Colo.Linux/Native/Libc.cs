@@ -4,8 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Native;
 
 /// <summary>
-/// The system calls that .NET has no door to, as glibc (2.28 or newer) names them. All arguments are blittable; the last error is kept
-/// by the runtime. None suppresses the GC transition: each of them may wait for a disk.
+/// System calls that .NET does not expose (glibc 2.28 or newer). None suppresses the GC transition, because they may block.
 /// </summary>
 internal static unsafe partial class Libc
 {
@@ -33,11 +32,9 @@ internal static unsafe partial class Libc
     [LibraryImport(Library, EntryPoint = "umask")]
     public static partial uint Umask(uint mask);
 
-    /// <summary>It cannot fail.</summary>
     [LibraryImport(Library, EntryPoint = "geteuid")]
     public static partial uint Geteuid();
 
-    /// <summary>It cannot fail.</summary>
     [LibraryImport(Library, EntryPoint = "getegid")]
     public static partial uint Getegid();
 
@@ -123,7 +120,7 @@ internal static unsafe partial class Libc
     [LibraryImport(Library, EntryPoint = "recvmsg", SetLastError = true)]
     public static partial nint ReceiveMessage(SafeHandle socket, MessageHeader* message, int flags);
 
-    /// <summary>For the calls that glibc has names for only since 2.36.</summary>
+    /// <summary>For system calls that have no wrapper before glibc 2.36.</summary>
     [LibraryImport(Library, EntryPoint = "syscall", SetLastError = true)]
     public static partial nint Syscall(nint number, nint first, nint second, nint third, nint fourth, nint fifth);
 }

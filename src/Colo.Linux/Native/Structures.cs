@@ -59,10 +59,10 @@ internal struct StatxBuffer
     public ulong Blocks512;
 
     [FieldOffset(80)]
-    public long BornSeconds;
+    public long BirthSeconds;
 
     [FieldOffset(88)]
-    public uint BornNanoseconds;
+    public uint BirthNanoseconds;
 
     [FieldOffset(96)]
     public long TouchedSeconds;

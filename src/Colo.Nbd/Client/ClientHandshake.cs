@@ -8,8 +8,8 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Client;
 
 /// <summary>
-/// The client's part of the newstyle handshake (proto.md, "Negotiation"): greeting, TLS, the features wanted, then GO, INFO or
-/// LIST. Every length is capped before it is read.
+/// Client side of the newstyle handshake (proto.md, "Negotiation"): greeting, TLS, features, then GO, INFO or LIST. Every length is
+/// checked before the data is read.
 /// </summary>
 internal sealed class ClientHandshake
 {
@@ -22,7 +22,7 @@ internal sealed class ClientHandshake
     private readonly string exportName;
     private bool noZeroes;
     private bool fixedNewstyle;
-    private NbdExportInfo agreed = new() { SizeBytes = 0, Flags = NbdTransmissionFlags.None };
+    private NbdExportInfo negotiated = new() { SizeBytes = 0, Flags = NbdTransmissionFlags.None };
 
     private ClientHandshake(ClientTransport transport, NbdClientOptions options)
     {
@@ -31,7 +31,6 @@ internal sealed class ClientHandshake
         exportName = options.Endpoint.ExportName;
     }
 
-    /// <summary>Connects, greets, and starts TLS where the endpoint asks for it.</summary>
     public static ClientHandshake Begin(ClientTransport transport, NbdClientOptions options)
     {
         ClientHandshake handshake = new(transport, options);
@@ -45,7 +44,6 @@ internal sealed class ClientHandshake
         return handshake;
     }
 
-    /// <summary>Negotiates the features and enters transmission.</summary>
     public NbdExportInfo Go()
     {
         NegotiateFeatures();
@@ -56,8 +54,9 @@ internal sealed class ClientHandshake
     {
         NegotiateFeatures();
         NbdExportInfo info = AskExport(NbdOption.Info)
-            ?? throw new NbdClientException(NbdOptionReply.ErrorUnsupported, $"{options.Endpoint}: the server has no INFO");
-        SayAbort();
+            ?? throw new NbdClientException(
+                NbdOptionReply.ErrorUnsupported, $"{options.Endpoint}: the server does not support NBD_OPT_INFO");
+        SendAbort();
         return info;
     }
 
@@ -82,7 +81,7 @@ internal sealed class ClientHandshake
                 Encoding.UTF8.GetString(data[(4 + (int)nameLength)..])));
         });
         Require(end, NbdOption.List);
-        SayAbort();
+        SendAbort();
         return exports;
     }
 
@@ -123,27 +122,27 @@ internal sealed class ClientHandshake
         }
 
         transport.StartTls(tls, options.Endpoint.Host ?? "localhost");
-        agreed = agreed with { Tls = true };
+        negotiated = negotiated with { Tls = true };
     }
 
     private void NegotiateFeatures()
     {
         if (!fixedNewstyle)
         {
-            // Such a server hangs up on any option but EXPORT_NAME.
+            // Such a server disconnects on any option except EXPORT_NAME.
             return;
         }
 
         if (options.RequestExtendedHeaders && Accepts(NbdOption.ExtendedHeaders))
         {
-            agreed = agreed with { ExtendedHeaders = true, StructuredReplies = true };
+            negotiated = negotiated with { ExtendedHeaders = true, StructuredReplies = true };
         }
         else if (options.RequestStructuredReplies && Accepts(NbdOption.StructuredReply))
         {
-            agreed = agreed with { StructuredReplies = true };
+            negotiated = negotiated with { StructuredReplies = true };
         }
 
-        if (agreed.StructuredReplies && (options.RequestBaseAllocation || options.RequestCheckpoint))
+        if (negotiated.StructuredReplies && (options.RequestBaseAllocation || options.RequestCheckpoint))
         {
             SetMetaContexts();
         }
@@ -191,18 +190,18 @@ internal sealed class ClientHandshake
                     break;
                 case var name:
                     throw new NbdClientException(
-                        NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: meta context '{name}' was not asked for");
+                        NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: meta context '{name}' was not requested");
             }
         });
 
-        // A server without block status refuses the option as a whole; the export serves all the same.
+        // A server without block status rejects the whole option. The export is still usable.
         if (end == NbdOptionReply.Ack)
         {
-            agreed = agreed with { BaseAllocationId = allocation, CheckpointId = checkpoint };
+            negotiated = negotiated with { BaseAllocationId = allocation, CheckpointId = checkpoint };
         }
     }
 
-    /// <summary>GO or INFO. Null: the server does not know the option.</summary>
+    /// <summary>Sends GO or INFO. Returns null if the server does not support the option.</summary>
     private NbdExportInfo? AskExport(NbdOption option)
     {
         if (!fixedNewstyle)
@@ -224,7 +223,7 @@ internal sealed class ClientHandshake
                 throw Unexpected(option, reply);
             }
 
-            hasExport |= TakeInfo((NbdInfo)BinaryPrimitives.ReadUInt16BigEndian(item), item[2..]);
+            hasExport |= ParseInfo((NbdInfo)BinaryPrimitives.ReadUInt16BigEndian(item), item[2..]);
         });
         if (end == NbdOptionReply.ErrorUnsupported)
         {
@@ -232,28 +231,28 @@ internal sealed class ClientHandshake
         }
 
         Require(end, option);
-        return hasExport ? agreed : throw new NbdClientException(
+        return hasExport ? negotiated : throw new NbdClientException(
             NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: {option} was acknowledged without NBD_INFO_EXPORT");
     }
 
-    /// <returns>Whether it was NBD_INFO_EXPORT, which must come.</returns>
-    private bool TakeInfo(NbdInfo kind, ReadOnlySpan<byte> item)
+    /// <returns>True for the mandatory NBD_INFO_EXPORT.</returns>
+    private bool ParseInfo(NbdInfo kind, ReadOnlySpan<byte> item)
     {
         switch (kind)
         {
             case NbdInfo.Export:
                 RequireLength(item, 10, "NBD_INFO_EXPORT");
-                TakeExport(item);
+                ParseExport(item);
                 return true;
             case NbdInfo.Name:
-                agreed = agreed with { CanonicalName = TakeString(item, "NBD_INFO_NAME") };
+                negotiated = negotiated with { CanonicalName = ParseString(item, "NBD_INFO_NAME") };
                 return false;
             case NbdInfo.Description:
-                agreed = agreed with { Description = TakeString(item, "NBD_INFO_DESCRIPTION") };
+                negotiated = negotiated with { Description = ParseString(item, "NBD_INFO_DESCRIPTION") };
                 return false;
             case NbdInfo.BlockSize:
                 RequireLength(item, 12, "NBD_INFO_BLOCK_SIZE");
-                TakeBlockSizes(item);
+                ParseBlockSizes(item);
                 return false;
             default:
                 // proto.md: a client ignores information it does not know.
@@ -261,7 +260,7 @@ internal sealed class ClientHandshake
         }
     }
 
-    private void TakeExport(ReadOnlySpan<byte> item)
+    private void ParseExport(ReadOnlySpan<byte> item)
     {
         ulong size = BinaryPrimitives.ReadUInt64BigEndian(item);
         if (size > long.MaxValue)
@@ -269,10 +268,10 @@ internal sealed class ClientHandshake
             throw BadLength("the export's size", size);
         }
 
-        agreed = agreed with { SizeBytes = size, Flags = (NbdTransmissionFlags)BinaryPrimitives.ReadUInt16BigEndian(item[8..]) };
+        negotiated = negotiated with { SizeBytes = size, Flags = (NbdTransmissionFlags)BinaryPrimitives.ReadUInt16BigEndian(item[8..]) };
     }
 
-    private void TakeBlockSizes(ReadOnlySpan<byte> item)
+    private void ParseBlockSizes(ReadOnlySpan<byte> item)
     {
         uint minimum = BinaryPrimitives.ReadUInt32BigEndian(item);
         uint preferred = BinaryPrimitives.ReadUInt32BigEndian(item[4..]);
@@ -282,10 +281,10 @@ internal sealed class ClientHandshake
         {
             throw new NbdClientException(
                 NbdClientErrorKind.BadLength,
-                $"{options.Endpoint}: block sizes minimum {minimum}, preferred {preferred}, maximum {maximum} make no sense");
+                $"{options.Endpoint}: block sizes minimum {minimum}, preferred {preferred}, maximum {maximum} are invalid");
         }
 
-        agreed = agreed with
+        negotiated = negotiated with
         {
             MinimumBlockBytes = minimum,
             PreferredBlockBytes = Math.Min(preferred, NbdLimits.MaxPayloadBytes),
@@ -293,7 +292,7 @@ internal sealed class ClientHandshake
         };
     }
 
-    /// <summary>NBD_OPT_EXPORT_NAME: the only option without a reply; an unknown name just ends the connection.</summary>
+    /// <summary>NBD_OPT_EXPORT_NAME has no error reply. The server disconnects if the name is unknown.</summary>
     private NbdExportInfo AskByExportName()
     {
         exchange.Send(NbdOption.ExportName, Encoding.UTF8.GetBytes(exportName));
@@ -305,20 +304,20 @@ internal sealed class ClientHandshake
         catch (EndOfStreamException e)
         {
             throw new NbdClientException(
-                NbdClientErrorKind.Refused, $"{options.Endpoint}: the server hung up on export '{exportName}'", e);
+                NbdClientErrorKind.Refused, $"{options.Endpoint}: the server disconnected when asked for export '{exportName}'", e);
         }
 
-        TakeExport(export);
+        ParseExport(export);
         if (!noZeroes)
         {
             Span<byte> zeroes = stackalloc byte[ExportNameZeroes];
             transport.ReceiveExactly(zeroes);
         }
 
-        return agreed;
+        return negotiated;
     }
 
-    private void SayAbort()
+    private void SendAbort()
     {
         try
         {
@@ -327,7 +326,7 @@ internal sealed class ClientHandshake
         }
         catch (IOException)
         {
-            // A courtesy; the answer is already here.
+            // ABORT is optional, and the result has already arrived.
         }
     }
 
@@ -347,23 +346,21 @@ internal sealed class ClientHandshake
         }
     }
 
-    private string TakeString(ReadOnlySpan<byte> item, string what) =>
+    private string ParseString(ReadOnlySpan<byte> item, string what) =>
         item.Length <= NbdLimits.MaxStringBytes ? Encoding.UTF8.GetString(item) : throw BadLength(what, (uint)item.Length);
 
     private NbdClientException Refused(NbdOption option, NbdOptionReply reply) => new(
         reply,
-        $"{options.Endpoint}: the server answers {option} with {reply}" + (exchange.RefusalText.Length > 0 ? $" ({exchange.RefusalText})" : ""));
+        $"{options.Endpoint}: the server rejected {option} with {reply}"
+            + (exchange.RefusalText.Length > 0 ? $" ({exchange.RefusalText})" : ""));
 
     private NbdClientException Unexpected(NbdOption option, NbdOptionReply reply) =>
-        new(NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: {option} is answered with {reply}");
+        new(NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: unexpected reply {reply} to {option}");
 
     private NbdClientException BadLength(string what, ulong length) => exchange.BadLength(what, length);
 }
 
-/// <summary>
-/// Bounds a synchronous handshake in time and lets its caller cancel it: both abort the transport. Turns what the socket and TLS
-/// throw into one kind of exception.
-/// </summary>
+/// <summary>Aborts the transport on timeout or cancellation. Converts socket and TLS errors to <see cref="NbdClientException"/>.</summary>
 internal sealed class HandshakeDeadline : IDisposable
 {
     private readonly NbdClientOptions options;
@@ -419,5 +416,5 @@ internal sealed class HandshakeDeadline : IDisposable
     }
 
     private NbdClientException Expired(Exception? inner) => new(
-        NbdClientErrorKind.Timeout, $"{options.Endpoint}: no agreement within {options.HandshakeTimeout}", inner);
+        NbdClientErrorKind.Timeout, $"{options.Endpoint}: the handshake timed out after {options.HandshakeTimeout}", inner);
 }

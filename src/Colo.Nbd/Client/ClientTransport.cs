@@ -7,20 +7,17 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// One socket (or a stream that was handed in), perhaps inside TLS. Sends never block unless asked to; receives look for a moment, then sleep.
-/// </summary>
+/// <summary>A socket or an injected stream, with optional TLS.</summary>
 /// <remarks>
-/// The socket is non-blocking and is waited for with poll(2), never with .NET's asynchronous calls: those put it under the
-/// runtime's epoll thread, which would wake for every packet beside our own thread. One thread receives, one at a time sends.
-/// Dispose only after both have ended; <see cref="Abort"/> is what makes them end.
+/// The socket is non-blocking and uses poll(2). Async socket calls would wake the runtime's epoll thread for every packet. One thread
+/// receives, and one thread at a time sends. Stop both with <see cref="Abort"/> before disposing.
 /// </remarks>
 internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 {
-    /// <summary>Plain bytes encrypted at a time: bounds the ciphertext that waits for a peer who does not read.</summary>
+    /// <summary>Plaintext bytes per TLS write. Limits the buffered ciphertext if the peer does not read.</summary>
     private const int TlsPieceBytes = 128 << 10;
 
-    /// <summary>A wait that an Abort on another thread always ends; the bound is for the day when it does not.</summary>
+    /// <summary>Abort normally ends a poll. This timeout is the fallback.</summary>
     private static readonly TimeSpan PollSlice = TimeSpan.FromSeconds(1);
 
     private static readonly TimeSpan ConnectSlice = TimeSpan.FromMilliseconds(20);
@@ -30,7 +27,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     private Socket? socket;
     private Stream? dialled;
     private SslStream? tls;
-    private TlsWire? wire;
+    private TlsInnerStream? wire;
     private volatile bool aborted;
 
     public bool IsTls => tls is not null;
@@ -43,7 +40,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             if (aborted)
             {
                 dialled.Dispose();
-                throw new IOException($"connecting to {endpoint} was given up");
+                throw new IOException($"connecting to {endpoint} was aborted");
             }
 
             return;
@@ -55,7 +52,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             return;
         }
 
-        // Every address in turn, as getaddrinfo orders them; the last failure is the one that is told.
+        // Try the addresses in getaddrinfo order and report the last failure.
         IPAddress[] addresses = Dns.GetHostAddresses(endpoint.Host!);
         for (int i = 0; i < addresses.Length; i++)
         {
@@ -73,7 +70,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
     public void StartTls(NbdTlsClientOptions tlsOptions, string defaultServerName)
     {
-        wire = new TlsWire(this);
+        wire = new TlsInnerStream(this);
         tls = new SslStream(wire, leaveInnerStreamOpen: false);
         SslClientAuthenticationOptions authentication = new()
         {
@@ -109,8 +106,8 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         wire.Gather();
     }
 
-    /// <summary>At least one byte, or 0 where the connection has ended.</summary>
-    /// <exception cref="IOException">it ended with an error.</exception>
+    /// <summary>Blocks until data arrives. Returns 0 at the end of the stream.</summary>
+    /// <exception cref="IOException">The connection failed.</exception>
     public int Receive(Span<byte> destination) => tls is null ? ReceiveRaw(destination) : tls.Read(destination);
 
     public void ReceiveExactly(Span<byte> destination)
@@ -127,8 +124,8 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>Takes a prefix of <paramref name="source"/>; -1: none now, see <see cref="WaitUntilWritable"/>.</summary>
-    /// <exception cref="IOException">the connection has ended.</exception>
+    /// <summary>Returns the number of bytes sent, or -1 if the socket is full.</summary>
+    /// <exception cref="IOException">The connection has ended.</exception>
     public int TrySend(ReadOnlySpan<byte> source)
     {
         if (tls is null)
@@ -146,7 +143,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         return length;
     }
 
-    /// <summary>False: ciphertext is left over, see <see cref="WaitUntilWritable"/>.</summary>
+    /// <summary>Returns false if ciphertext remains because the socket is full.</summary>
     public bool TryFlush() => wire is null || wire.TrySendGathered();
 
     public void SendAll(ReadOnlySpan<byte> source)
@@ -176,10 +173,10 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>No more will be sent; what was sent still reaches the peer.</summary>
+    /// <summary>Data that was already sent still reaches the peer.</summary>
     public void ShutdownSend() => Shutdown(SocketShutdown.Send);
 
-    /// <summary>Ends every wait on this transport, now and later. From any thread.</summary>
+    /// <summary>Ends all current and future waits. Thread-safe.</summary>
     public void Abort()
     {
         lock (abortGate)
@@ -207,10 +204,10 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             connected = family == AddressFamily.Unix ? TryAgain(address, protocol) : socket!.Poll(ConnectSlice, SelectMode.SelectWrite);
         }
 
-        // Asked behind the connect: an Abort before it had nothing to shut down, and nobody would end the waits to come.
+        // Check after connecting. An earlier Abort had no socket to shut down, so later waits would never end.
         if (aborted)
         {
-            throw new IOException($"connecting to {address} was given up");
+            throw new IOException($"connecting to {address} was aborted");
         }
 
         int error = (int)socket!.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error)!;
@@ -220,7 +217,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>False: on its way, or (unix) to be tried again.</summary>
+    /// <summary>Returns false if the connect is in progress (TCP) or must be retried (unix socket).</summary>
     private bool TryBegin(EndPoint address, AddressFamily family, ProtocolType protocol)
     {
         try
@@ -234,8 +231,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>A unix socket whose listener's queue is full is not on its way, and nothing tells when there is room: after a short while,
-    /// which an Abort ends, it is tried again.</summary>
+    /// <summary>Retries after a short delay. A unix socket gives no notification when a full backlog has space again.</summary>
     private bool TryAgain(EndPoint address, ProtocolType protocol)
     {
         lock (abortGate)
@@ -260,12 +256,12 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             fresh.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, optionValue: true);
             if (options.PeerSilence is { } silence)
             {
-                TcpSilence.Limit(fresh, silence);
+                TcpKeepAlive.Limit(fresh, silence);
             }
         }
         else
         {
-            // A whole burst in one send; TCP sizes its buffers itself.
+            // Large enough for a whole batch. TCP sizes its buffers itself.
             fresh.SendBufferSize = 1 << 20;
         }
 
@@ -280,11 +276,11 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // Already ended, which is what was asked for.
+            // Already closed.
         }
     }
 
-    /// <summary>Past TLS, for <see cref="TlsWire"/>.</summary>
+    /// <summary>Bypasses TLS, for <see cref="TlsInnerStream"/>.</summary>
     public int ReceiveRaw(Span<byte> destination)
     {
         if (dialled is not null)
@@ -306,7 +302,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
                 throw new IOException("receiving from the NBD server: " + error, new SocketException((int)error));
             }
 
-            if (poll.TryGiveWay())
+            if (poll.TryYield())
             {
                 continue;
             }
@@ -315,7 +311,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>Past TLS, for <see cref="TlsWire"/>.</summary>
+    /// <summary>Bypasses TLS, for <see cref="TlsInnerStream"/>.</summary>
     public int TrySendRaw(ReadOnlySpan<byte> source)
     {
         if (dialled is not null)
@@ -334,7 +330,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 
             if (error == SocketError.WouldBlock)
             {
-                // A non-blocking send may take a part and still say that it would block.
+                // A non-blocking send may send some bytes and still report WouldBlock.
                 return sent > 0 ? sent : -1;
             }
 
@@ -347,10 +343,9 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
 }
 
 /// <summary>
-/// What SslStream sees: reads go to the socket; writes too during TLS's handshake, and afterwards into a buffer, because
-/// SslStream cannot take back half of what it encrypted when the socket is full.
+/// The stream below SslStream. After the TLS handshake it buffers writes, because SslStream cannot handle a partial send.
 /// </summary>
-internal sealed class TlsWire(ClientTransport transport) : Stream
+internal sealed class TlsInnerStream(ClientTransport transport) : Stream
 {
     private readonly Lock gate = new();
     private byte[] buffer = [];
@@ -421,7 +416,7 @@ internal sealed class TlsWire(ClientTransport transport) : Stream
 
     public override void Flush()
     {
-        // Nothing is held back that TrySendGathered would not send.
+        // TrySendGathered sends the buffer.
     }
 
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();

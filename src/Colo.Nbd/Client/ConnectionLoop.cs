@@ -3,13 +3,10 @@ using Colo.Blocks;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// The life of one client, on one thread of its own: connect, receive until the connection is lost, perhaps connect again, and in
-/// the end answer whatever is left. The only place that changes the state.
-/// </summary>
+/// <summary>The thread of a client. It connects, receives until the connection ends, and then fails the remaining requests.</summary>
 internal sealed class ConnectionLoop : IAsyncDisposable
 {
-    /// <summary>After DISC a good server answers what it has and closes; a hung one is not waited for.</summary>
+    /// <summary>Time that the server gets after NBD_CMD_DISC to send its last replies.</summary>
     private static readonly TimeSpan CloseGrace = TimeSpan.FromMilliseconds(500);
 
     private readonly NbdClientOptions options;
@@ -18,9 +15,9 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private readonly TaskCompletionSource<NbdExportInfo> opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock stateGate = new();
-    private ITimer? hangTimer;
+    private ITimer? timeoutTimer;
     private ClientTransport? transport;
-    private volatile bool hangs;
+    private volatile bool timedOut;
     private int disposed;
 
     public ConnectionLoop(NbdClientOptions options, RequestPipeline pipeline)
@@ -84,29 +81,29 @@ internal sealed class ConnectionLoop : IAsyncDisposable
             NbdExportInfo export = Open(openCancellation);
             Enter(NbdClientEvent.HandshakeDone, reason: null);
             NbdClientLog.Connected(options.Logger, options.Endpoint, export.SizeBytes, export.Flags);
-            StartHangTimer();
+            StartTimeoutTimer();
             opened.SetResult(export);
             Transmit(export);
         }
         catch (Exception e) when (!opened.Task.IsCompleted)
         {
             transport?.Dispose();
-            Enter(NbdClientEvent.GivenUp, e as NbdClientException);
+            Enter(NbdClientEvent.Failed, e as NbdClientException);
             pipeline.Close(BlockStatus.IoError);
             opened.SetException(e);
         }
         catch (Exception e)
         {
-            // A fault of our own: no request may be left without an answer, and none may follow.
+            // A bug in this client. Fail all pending and future requests.
             transport?.Abort();
             pipeline.Detach();
             transport?.Dispose();
             LastError = new NbdClientException(NbdClientErrorKind.InternalFault, $"{options.Endpoint}: {e.Message}", e);
-            GiveUp(LastError);
+            Fail(LastError);
         }
         finally
         {
-            hangTimer?.Dispose();
+            timeoutTimer?.Dispose();
             finished.SetResult();
         }
     }
@@ -126,7 +123,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
 
         NbdClientLog.ConnectionLost(options.Logger, options.Endpoint, inFlight, lost.Kind, lost);
-        GiveUp(lost);
+        Fail(lost);
     }
 
     private NbdExportInfo Open(CancellationToken cancellationToken)
@@ -161,18 +158,18 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     }
 
     private NbdClientException Lost(string message, Exception? inner) =>
-        IsDisposed ? new(NbdClientErrorKind.Closed, $"{options.Endpoint}: closed by its owner", inner)
-        : hangs ? new(NbdClientErrorKind.Timeout, $"{options.Endpoint}: no reply within {options.RequestTimeout}", inner)
+        IsDisposed ? new(NbdClientErrorKind.Closed, $"{options.Endpoint}: the client was closed", inner)
+        : timedOut ? new(NbdClientErrorKind.Timeout, $"{options.Endpoint}: no reply within {options.RequestTimeout}", inner)
         : new(NbdClientErrorKind.Unreachable, $"{options.Endpoint}: {message}", inner);
 
-    private void GiveUp(NbdClientException reason)
+    private void Fail(NbdClientException reason)
     {
-        Enter(NbdClientEvent.GivenUp, reason);
-        NbdClientLog.GivenUp(options.Logger, options.Endpoint, reason);
+        Enter(NbdClientEvent.Failed, reason);
+        NbdClientLog.Failed(options.Logger, options.Endpoint, reason);
         pipeline.Close(BlockStatus.IoError);
     }
 
-    private void StartHangTimer()
+    private void StartTimeoutTimer()
     {
         if (options.RequestTimeout is not { } limit)
         {
@@ -180,16 +177,16 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
 
         TimeSpan interval = TimeSpan.FromMilliseconds(Math.Max(10, limit.TotalMilliseconds / 4));
-        hangTimer = options.TimeProvider.CreateTimer(_ => CheckForHang(limit), state: null, interval, interval);
+        timeoutTimer = options.TimeProvider.CreateTimer(_ => CheckRequestTimeout(limit), state: null, interval, interval);
     }
 
-    private void CheckForHang(TimeSpan limit)
+    private void CheckRequestTimeout(TimeSpan limit)
     {
         TimeSpan age = pipeline.OldestInFlightAge();
-        if (age >= limit && State == NbdClientState.Connected && !hangs)
+        if (age >= limit && State == NbdClientState.Connected && !timedOut)
         {
-            NbdClientLog.Hangs(options.Logger, options.Endpoint, age);
-            hangs = true;
+            NbdClientLog.RequestTimedOut(options.Logger, options.Endpoint, age);
+            timedOut = true;
             Volatile.Read(ref transport)?.Abort();
         }
     }
@@ -210,7 +207,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
         catch (Exception e)
         {
-            // A handler's fault must not end the thread that answers the requests.
+            // This thread must continue, because it completes the requests.
             NbdClientLog.HandlerThrew(options.Logger, options.Endpoint, e);
         }
     }

@@ -1,6 +1,5 @@
 namespace Colo.Nbd.Client;
 
-/// <summary>The doors: connect to an export, or only ask a server what it has.</summary>
 public static class NbdClient
 {
     public static Task<NbdClientDevice> ConnectAsync(string uri, CancellationToken cancellationToken = default) =>
@@ -9,13 +8,13 @@ public static class NbdClient
     public static Task<NbdClientDevice> ConnectAsync(NbdClientOptions options, CancellationToken cancellationToken = default) =>
         NbdClientDevice.ConnectAsync(options, cancellationToken);
 
-    /// <summary>NBD_OPT_INFO: what the endpoint's export is, without opening it.</summary>
-    /// <exception cref="NbdClientException">no connection, or the server refused.</exception>
+    /// <summary>Describes an export without opening it (NBD_OPT_INFO).</summary>
+    /// <exception cref="NbdClientException">The server is unreachable or rejected the option.</exception>
     public static Task<NbdExportInfo> GetInfoAsync(NbdClientOptions options, CancellationToken cancellationToken = default) =>
         AskAsync(options, static handshake => handshake.Info(), cancellationToken);
 
-    /// <summary>NBD_OPT_LIST: the exports the server is willing to name.</summary>
-    /// <exception cref="NbdClientException">no connection, or the server refused.</exception>
+    /// <summary>Lists the exports (NBD_OPT_LIST).</summary>
+    /// <exception cref="NbdClientException">The server is unreachable or rejected the option.</exception>
     public static Task<IReadOnlyList<NbdExportListing>> ListAsync(
         NbdClientOptions options, CancellationToken cancellationToken = default) =>
         AskAsync(options, static handshake => handshake.List(), cancellationToken);

@@ -3,12 +3,10 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// A remote NBD export as a disk: one connection, many requests in flight, replies in any order.
-/// </summary>
+/// <summary>A remote NBD export as a disk, over one connection. It never reconnects.</summary>
 /// <remarks>
-/// Requests reach the wire in the order of the calls. Inside an <see cref="IoBatch"/> they leave together at its end. Answers are
-/// given on the connection's receive thread: a continuation must not block it.
+/// Requests are sent in call order. Inside an <see cref="IoBatch"/> they are sent together at its end. Continuations run on the receive
+/// thread and must not block it.
 /// </remarks>
 public sealed class NbdClientDevice : IBlockDevice
 {
@@ -20,7 +18,7 @@ public sealed class NbdClientDevice : IBlockDevice
     private readonly RequestPipeline pipeline;
     private readonly ConnectionLoop loop;
     private readonly int maxPayloadBytes;
-    private readonly long maxEffectBytes;
+    private readonly long maxRangeBytes;
     private readonly uint alignmentMask;
 
     private NbdClientDevice(NbdClientOptions options, RequestPipeline pipeline, ConnectionLoop loop, NbdExportInfo export)
@@ -30,7 +28,7 @@ public sealed class NbdClientDevice : IBlockDevice
         alignmentMask = minimum - 1;
         LengthBytes = (long)export.SizeBytes & ~(long)alignmentMask;
         maxPayloadBytes = (int)(Math.Min((uint)options.MaxPayloadBytes, export.MaximumPayloadBytes) & ~alignmentMask);
-        maxEffectBytes = export.ExtendedHeaders ? long.MaxValue : MaxCompactLengthBytes;
+        maxRangeBytes = export.ExtendedHeaders ? long.MaxValue : MaxCompactLengthBytes;
         Capabilities = new DeviceCapabilities(
             IsReadOnly: Has(NbdTransmissionFlags.ReadOnly),
             CanDiscard: Has(NbdTransmissionFlags.SendTrim),
@@ -47,31 +45,29 @@ public sealed class NbdClientDevice : IBlockDevice
         remove => loop.StateChanged -= value;
     }
 
-    /// <summary>What the first handshake agreed on; a reconnect that finds anything else is refused.</summary>
+    /// <summary>The result of the handshake.</summary>
     public NbdExportInfo Export { get; }
 
-    /// <summary>The server's size cut to whole minimum blocks: a partial one behind them cannot be addressed.</summary>
+    /// <summary>The export's size, rounded down to the minimum block size.</summary>
     public long LengthBytes { get; }
 
     public DeviceCapabilities Capabilities { get; }
 
     public NbdClientState State => loop.State;
 
-    /// <summary>Why the connection was lost last; null while nothing was.</summary>
+    /// <summary>Why the connection ended. Null while it is open.</summary>
     public NbdClientException? LastError => loop.LastError;
 
     public bool SupportsCheckpoint => Export.CheckpointId.HasValue;
 
-    /// <summary>Writes, zeroes and discards that were answered, by the time from the wire to the answer; see <see cref="LatencyBuckets"/>.</summary>
+    /// <summary>Round-trip times of writes, write-zeroes and discards, in <see cref="LatencyBuckets"/>.</summary>
     public IReadOnlyList<long> ChangeLatencies => pipeline.ChangeLatencies();
 
-    /// <summary>Sends what other threads have gathered in an <see cref="IoBatch"/> that has not ended yet.</summary>
+    /// <summary>Sends what other threads have queued in an <see cref="IoBatch"/> that has not ended yet.</summary>
     public void Push() => pipeline.FlushBatch();
 
     public NbdClientCounters Counters => pipeline.Snapshot();
 
-    /// <summary>Connects and negotiates.</summary>
-    /// <exception cref="NbdClientException">no connection, or no agreement; its kind says why.</exception>
     public static async Task<NbdClientDevice> ConnectAsync(NbdClientOptions options, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(options);
@@ -149,7 +145,7 @@ public sealed class NbdClientDevice : IBlockDevice
         NbdCommandFlags wireFlags = FuaOf(flags)
             | ((flags & RequestFlags.MayUnmap) == 0 ? NbdCommandFlags.NoHole : NbdCommandFlags.None)
             | (fastOnly ? NbdCommandFlags.FastZero : NbdCommandFlags.None);
-        return SubmitEffect(NbdCommand.WriteZeroes, wireFlags, range);
+        return SubmitRange(NbdCommand.WriteZeroes, wireFlags, range);
     }
 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
@@ -162,19 +158,18 @@ public sealed class NbdClientDevice : IBlockDevice
 
         return MustEmulateFua(flags)
             ? ThenFlushAsync(DiscardAsync(range, flags & ~RequestFlags.ForceUnitAccess))
-            : SubmitEffect(NbdCommand.Trim, FuaOf(flags), range);
+            : SubmitRange(NbdCommand.Trim, FuaOf(flags), range);
     }
 
-    /// <summary>Where the server has no FLUSH its writes are durable when answered (proto.md), and this answers Ok at once.</summary>
+    /// <summary>Succeeds immediately if the server does not support FLUSH. Its acknowledged writes count as durable.</summary>
     public ValueTask<BlockStatus> FlushAsync() =>
         Has(NbdTransmissionFlags.SendFlush)
             ? pipeline.Submit(pipeline.Rent(NbdCommand.Flush, NbdCommandFlags.None, 0, 0))
             : new(pipeline.ClosedStatus);
 
     /// <summary>
-    /// Ends epoch <paramref name="epoch"/> on the server, in order: it covers every request submitted before this call and none
-    /// after it. <see cref="BlockStatus.NotSupported"/> unless <see cref="SupportsCheckpoint"/>. Never sent twice: a reconnect
-    /// answers a pending one <see cref="BlockStatus.IoError"/>.
+    /// Ends <paramref name="epoch"/> on the server. The checkpoint covers exactly the requests submitted before this call. Returns
+    /// <see cref="BlockStatus.NotSupported"/> unless <see cref="SupportsCheckpoint"/>.
     /// </summary>
     public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>
         SupportsCheckpoint
@@ -192,7 +187,7 @@ public sealed class NbdClientDevice : IBlockDevice
 
         if (range.IsEmpty || !Export.BaseAllocationId.HasValue)
         {
-            // Nothing is known: data is the safe answer.
+            // Without allocation information, it is safe to report data.
             extents.Add(new BlockExtent(range, ExtentKind.Data));
             return new(pipeline.ClosedStatus);
         }
@@ -201,12 +196,12 @@ public sealed class NbdClientDevice : IBlockDevice
             NbdCommand.BlockStatus,
             maxExtents == 1 ? NbdCommandFlags.ReqOne : NbdCommandFlags.None,
             range.Offset,
-            Math.Min(range.Length, maxEffectBytes));
+            Math.Min(range.Length, maxRangeBytes));
         request.CollectInto(extents, maxExtents);
         return pipeline.Submit(request);
     }
 
-    /// <summary>Says DISC, waits shortly for replies on their way, and answers the rest <see cref="BlockStatus.Shutdown"/>.</summary>
+    /// <summary>Disconnects, waits briefly for replies, and fails the other requests with <see cref="BlockStatus.Shutdown"/>.</summary>
     public ValueTask DisposeAsync() => loop.DisposeAsync();
 
     private bool Has(NbdTransmissionFlags flag) => (Export.Flags & flag) != 0;
@@ -230,13 +225,12 @@ public sealed class NbdClientDevice : IBlockDevice
         : !IsAligned(offsetBytes, lengthBytes) ? BlockStatus.InvalidArgument
         : BlockStatus.Ok;
 
-    private ValueTask<BlockStatus> SubmitEffect(NbdCommand command, NbdCommandFlags flags, BlockRange range) =>
-        range.Length <= maxEffectBytes
+    private ValueTask<BlockStatus> SubmitRange(NbdCommand command, NbdCommandFlags flags, BlockRange range) =>
+        range.Length <= maxRangeBytes
             ? pipeline.Submit(pipeline.Rent(command, flags, range.Offset, range.Length))
-            : EffectInPiecesAsync(command, flags, range);
+            : SubmitRangeInPiecesAsync(command, flags, range);
 
-    // The slow paths: pieces are submitted at once and in order, so that the call keeps its place on the wire; then each is
-    // waited for, and the first error is the answer.
+    // Slow paths for oversized requests. The pieces are submitted together to preserve the call order. The first error is returned.
 
     private async ValueTask<BlockStatus> ReadInPiecesAsync(long offsetBytes, Memory<byte> destination)
     {
@@ -268,19 +262,19 @@ public sealed class NbdClientDevice : IBlockDevice
         return await pieces.WhenAllAsync();
     }
 
-    private async ValueTask<BlockStatus> EffectInPiecesAsync(NbdCommand command, NbdCommandFlags flags, BlockRange range)
+    private async ValueTask<BlockStatus> SubmitRangeInPiecesAsync(NbdCommand command, NbdCommandFlags flags, BlockRange range)
     {
-        // In windows: without extended headers a disk of many TiB would be many thousand pieces.
-        long windowBytes = maxEffectBytes * MaxPiecesAtOnce;
+        // Limit the pieces in flight. Without extended headers, a disk of many TiB needs thousands.
+        long windowBytes = maxRangeBytes * MaxPiecesAtOnce;
         for (long window = 0; window < range.Length; window += windowBytes)
         {
             long windowLength = Math.Min(windowBytes, range.Length - window);
-            PieceList pieces = new(windowLength, maxEffectBytes);
+            PieceList pieces = new(windowLength, maxRangeBytes);
             using (IoBatch.Begin())
             {
-                for (long done = 0; done < windowLength; done += maxEffectBytes)
+                for (long done = 0; done < windowLength; done += maxRangeBytes)
                 {
-                    long length = Math.Min(maxEffectBytes, windowLength - done);
+                    long length = Math.Min(maxRangeBytes, windowLength - done);
                     pieces.Add(pipeline.Submit(pipeline.Rent(command, flags, range.Offset + window + done, length)));
                 }
             }
@@ -295,7 +289,7 @@ public sealed class NbdClientDevice : IBlockDevice
         return BlockStatus.Ok;
     }
 
-    /// <summary>For a server without WRITE_ZEROES. One piece at a time: the range may be the whole disk.</summary>
+    /// <summary>Emulates WRITE_ZEROES. Sends one piece at a time, because the range may be the whole disk.</summary>
     private async ValueTask<BlockStatus> WriteZeroBytesAsync(BlockRange range, RequestFlags flags)
     {
         byte[] zeroes = new byte[Math.Min(range.Length, Math.Min(maxPayloadBytes, Math.Max(1 << 20, (int)alignmentMask + 1)))];
@@ -318,7 +312,6 @@ public sealed class NbdClientDevice : IBlockDevice
         return status == BlockStatus.Ok ? await FlushAsync() : status;
     }
 
-    /// <summary>The pieces of one split request.</summary>
     private sealed class PieceList(long length, long pieceLength)
     {
         private readonly ValueTask<BlockStatus>[] pieces = new ValueTask<BlockStatus>[((length - 1) / pieceLength) + 1];

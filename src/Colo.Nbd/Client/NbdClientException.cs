@@ -2,51 +2,49 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>What went wrong with a connection; a failed request is a status, not this.</summary>
+/// <summary>Why a connection failed. A failed request returns a status instead.</summary>
 public enum NbdClientErrorKind
 {
-    /// <summary>No connection to the endpoint, or it ended.</summary>
+    /// <summary>The connection could not be opened, or was lost.</summary>
     Unreachable,
 
     /// <summary>The server's bytes are not NBD.</summary>
     BadMagic,
 
-    /// <summary>A reply to no request of ours.</summary>
+    /// <summary>A reply matches no request in flight.</summary>
     UnknownCookie,
 
-    /// <summary>A length that the message cannot have, or above our limits.</summary>
+    /// <summary>A length is invalid or exceeds a limit.</summary>
     BadLength,
 
-    /// <summary>A reply or chunk that the request, or what was negotiated, does not allow.</summary>
+    /// <summary>A reply does not fit its request or the negotiated features.</summary>
     UnexpectedReply,
 
-    /// <summary>The server said no; <see cref="NbdClientException.Refusal"/> says how.</summary>
+    /// <summary>The server rejected an option. See <see cref="NbdClientException.Refusal"/>.</summary>
     Refused,
 
-    /// <summary>TLS is required and was not asked for, is not offered, or its handshake failed.</summary>
+    /// <summary>Only one side uses TLS, or the TLS handshake failed.</summary>
     Tls,
 
-    /// <summary>Handshake or a request took longer than allowed.</summary>
+    /// <summary>The handshake or a request timed out.</summary>
     Timeout,
 
-    /// <summary>Disposed by its owner.</summary>
     Closed,
 
-    /// <summary>A fault of this client.</summary>
     InternalFault,
 }
 
-/// <summary>A connection could not be made, or ended, and why.</summary>
 public sealed class NbdClientException : Exception
 {
     public NbdClientException(NbdClientErrorKind kind, string message, Exception? inner = null)
         : base(message, inner) => Kind = kind;
 
     public NbdClientException(NbdOptionReply refusal, string message)
-        : base(message) => (Kind, Refusal) = (refusal == NbdOptionReply.ErrorTlsRequired ? NbdClientErrorKind.Tls : NbdClientErrorKind.Refused, refusal);
+        : base(message) =>
+            (Kind, Refusal) = (refusal == NbdOptionReply.ErrorTlsRequired ? NbdClientErrorKind.Tls : NbdClientErrorKind.Refused, refusal);
 
     public NbdClientErrorKind Kind { get; }
 
-    /// <summary>The server's option reply, where it refused.</summary>
+    /// <summary>The server's error reply, if it rejected an option.</summary>
     public NbdOptionReply? Refusal { get; }
 }

@@ -1,29 +1,25 @@
 namespace Colo.Nbd.Client;
 
-/// <summary>Where a client stands with its server.</summary>
 public enum NbdClientState
 {
-    /// <summary>First connection not made yet.</summary>
     Connecting,
 
     Connected,
 
-    /// <summary>Given up; every request answers <c>IoError</c>.</summary>
+    /// <summary>The connection is lost. Requests fail with <c>IoError</c>.</summary>
     Failed,
 
-    /// <summary>Disposed; every request answers <c>Shutdown</c>.</summary>
+    /// <summary>The client is disposed. Requests fail with <c>Shutdown</c>.</summary>
     Closed,
 }
 
-/// <summary>What happened to a connection.</summary>
 internal enum NbdClientEvent
 {
     HandshakeDone,
-    GivenUp,
+    Failed,
     Disposed,
 }
 
-/// <summary>A change of state, and the error behind it where there is one.</summary>
 public sealed class NbdClientStateChange(NbdClientState from, NbdClientState to, NbdClientException? reason) : EventArgs
 {
     public NbdClientState From { get; } = from;
@@ -33,13 +29,12 @@ public sealed class NbdClientStateChange(NbdClientState from, NbdClientState to,
     public NbdClientException? Reason { get; } = reason;
 }
 
-/// <summary>The one table of the client's states.</summary>
 internal static class NbdClientTransitions
 {
     public static NbdClientState Next(NbdClientState state, NbdClientEvent happened) => (state, happened) switch
     {
         (NbdClientState.Connecting, NbdClientEvent.HandshakeDone) => NbdClientState.Connected,
-        (NbdClientState.Connecting or NbdClientState.Connected, NbdClientEvent.GivenUp) => NbdClientState.Failed,
+        (NbdClientState.Connecting or NbdClientState.Connected, NbdClientEvent.Failed) => NbdClientState.Failed,
         (_, NbdClientEvent.Disposed) => NbdClientState.Closed,
         _ => throw new InvalidOperationException($"NBD client: {happened} in state {state}"),
     };

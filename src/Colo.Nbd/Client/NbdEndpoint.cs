@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>Where an export is served, as the NBD URI specification (uri.md) writes it.</summary>
+/// <summary>The address of an export, as in the NBD URI specification (uri.md).</summary>
 public sealed record NbdEndpoint
 {
     public const int DefaultPort = 10809;
@@ -21,7 +21,7 @@ public sealed record NbdEndpoint
     /// <summary>Path of a unix socket; null for TCP.</summary>
     public string? UnixPath { get; private init; }
 
-    /// <summary>May be empty: the server's default export.</summary>
+    /// <summary>An empty name selects the default export.</summary>
     public string ExportName { get; init; }
 
     public bool UseTls { get; init; }
@@ -44,7 +44,7 @@ public sealed record NbdEndpoint
     }
 
     /// <summary>nbd://host[:port]/export, nbds://..., nbd+unix:///export?socket=path, nbds+unix://...</summary>
-    /// <exception cref="FormatException">not one of these; the message says which part.</exception>
+    /// <exception cref="FormatException">The URI is invalid.</exception>
     public static NbdEndpoint Parse(string uri)
     {
         ArgumentNullException.ThrowIfNull(uri);

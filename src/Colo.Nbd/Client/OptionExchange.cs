@@ -4,19 +4,19 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>Gets one reply to an option that is not its end.</summary>
+/// <summary>Handles an intermediate reply to an option.</summary>
 internal delegate void OptionReplyHandler(NbdOptionReply reply, ReadOnlySpan<byte> data);
 
-/// <summary>Options out, their replies in: magic, match and length of each are checked before anyone sees it.</summary>
+/// <summary>Sends options and validates the headers of their replies.</summary>
 internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endpoint)
 {
-    /// <summary>Replies to one option; a list of exports is the longest known.</summary>
+    /// <summary>Maximum number of replies to one option. A list of exports needs the most.</summary>
     private const int MaxReplies = 16384;
 
-    /// <summary>What the server said with its last refusal, cut to a line.</summary>
+    /// <summary>The server's last error message, truncated.</summary>
     public string RefusalText { get; private set; } = "";
 
-    /// <summary>Sends an option, hands on what comes before the end, and returns the end: ACK or an error.</summary>
+    /// <summary>Sends an option and returns the final reply, which is ACK or an error.</summary>
     public NbdOptionReply Ask(NbdOption option, ReadOnlySpan<byte> data, OptionReplyHandler? onReply)
     {
         Send(option, data);
@@ -51,7 +51,7 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
 
             if (onReply is null)
             {
-                throw new NbdClientException(NbdClientErrorKind.UnexpectedReply, $"{endpoint}: {option} is answered with {reply}");
+                throw new NbdClientException(NbdClientErrorKind.UnexpectedReply, $"{endpoint}: unexpected reply {reply} to {option}");
             }
 
             onReply(reply, payload);
@@ -71,10 +71,9 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
     }
 
     public NbdClientException BadLength(string what, ulong length) =>
-        new(NbdClientErrorKind.BadLength, $"{endpoint}: {what} has the length {length}");
+        new(NbdClientErrorKind.BadLength, $"{endpoint}: {what} has the invalid length {length}");
 }
 
-/// <summary>An option's data in the making.</summary>
 internal sealed class OptionData
 {
     private readonly MemoryStream stream = new();

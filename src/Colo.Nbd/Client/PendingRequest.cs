@@ -4,19 +4,17 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// One request from the call to its answer, and the answer's task: pooled, so that a request allocates nothing.
-/// </summary>
+/// <summary>A request and its task. Pooled, so that a request does not allocate.</summary>
 /// <remarks>
-/// Completed by the receive thread, or by the sender where the reply overtakes a payload that is still being sent in place: the
-/// caller's buffer is given back only when both are done with it.
+/// It completes when the reply has arrived and the payload has been sent. A server may reply early, while the sender still reads the
+/// caller's buffer.
 /// </remarks>
 internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockStatus>
 {
     private const int Answered = 1;
     private const int PayloadSent = 2;
 
-    /// <summary>A caller who sets no bound gets a prefix of this many extents, whatever a server sends.</summary>
+    /// <summary>Limits the memory that a server's reply can use.</summary>
     private const int MaxCollectedExtents = 65536;
 
     private ManualResetValueTaskSourceCore<BlockStatus> core;
@@ -37,17 +35,16 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
 
     public ReadOnlyMemory<byte> Source { get; set; }
 
-    /// <summary>Place in the order of the calls.</summary>
+    /// <summary>Position in call order.</summary>
     public long Sequence { get; set; }
 
-    /// <summary>Place in the table of requests on the wire.</summary>
+    /// <summary>Slot in the <see cref="RequestTable"/>.</summary>
     public int Index { get; set; }
 
     public uint Generation { get; set; }
 
     public long SentTimestamp { get; set; }
 
-    /// <summary>What its reply has brought so far.</summary>
     public ReplyProgress Reply { get; } = new();
 
     public IList<BlockExtent>? Extents { get; private set; }
@@ -76,7 +73,7 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
         }
     }
 
-    /// <summary>Its payload goes out in place: no answer before <see cref="EndSending"/>.</summary>
+    /// <summary>Delays completion until <see cref="EndSending"/>, because the payload is sent from the caller's buffer.</summary>
     public void BeginSending() => phase = 0;
 
     public void EndSending()
@@ -126,10 +123,10 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
     }
 }
 
-/// <summary>Requests to be used again. One comes back when its caller has taken the answer.</summary>
+/// <summary>A request returns to the pool when its caller has read the result.</summary>
 internal sealed class RequestPool
 {
-    /// <summary>More than any sane number in use at a time; the rest is for the garbage collector.</summary>
+    /// <summary>Far above any usual queue depth.</summary>
     private const int MaxPooled = 8192;
 
     private readonly Lock gate = new();
@@ -160,10 +157,8 @@ internal sealed class RequestPool
     }
 }
 
-/// <summary>
-/// The fixed table of requests on the wire. A cookie is a place and how often it was used: a late or invented reply finds nothing.
-/// </summary>
-/// <remarks>Changed under the pipeline's lock; <see cref="Find"/> is the receive thread's, for requests that were sent before.</remarks>
+/// <summary>The requests in flight. A cookie consists of a slot and its use count, so a duplicate reply matches nothing.</summary>
+/// <remarks>Changes need the pipeline's lock. The receive thread calls <see cref="Find"/> without it.</remarks>
 internal sealed class RequestTable
 {
     private readonly PendingRequest?[] requests;
@@ -171,11 +166,11 @@ internal sealed class RequestTable
     private readonly int[] freeIndexes;
     private int freeCount;
 
-    public RequestTable(int places)
+    public RequestTable(int slots)
     {
-        requests = new PendingRequest?[places];
-        generations = new uint[places];
-        freeIndexes = new int[places];
+        requests = new PendingRequest?[slots];
+        generations = new uint[slots];
+        freeIndexes = new int[slots];
         FreeAll();
     }
 
@@ -190,7 +185,6 @@ internal sealed class RequestTable
         return request is not null && request.Cookie == cookie ? request : null;
     }
 
-    /// <summary>Gives the request its place and cookie. Only where <see cref="HasFree"/>.</summary>
     public void Add(PendingRequest request)
     {
         int index = freeIndexes[--freeCount];
@@ -205,7 +199,7 @@ internal sealed class RequestTable
         freeIndexes[freeCount++] = request.Index;
     }
 
-    /// <summary>Takes out every request, in the order of the calls.</summary>
+    /// <summary>Removes all requests and returns them in call order.</summary>
     public List<PendingRequest> TakeAll()
     {
         List<PendingRequest> all = [.. requests.OfType<PendingRequest>()];
@@ -215,7 +209,6 @@ internal sealed class RequestTable
         return all;
     }
 
-    /// <summary>When the oldest was sent; null where there is none.</summary>
     public long? OldestTimestamp()
     {
         long oldest = long.MaxValue;
@@ -231,7 +224,7 @@ internal sealed class RequestTable
     {
         for (int i = 0; i < freeIndexes.Length; i++)
         {
-            // The lowest on top: a shallow queue stays in a few cache lines.
+            // Use low indexes first, so that a shallow queue stays in a few cache lines.
             freeIndexes[i] = freeIndexes.Length - 1 - i;
         }
 
@@ -239,16 +232,12 @@ internal sealed class RequestTable
     }
 }
 
-/// <summary>
-/// What the chunks of one reply have brought so far: which bytes of a read, which error. Holds little, whatever a server sends.
-/// </summary>
+/// <summary>Tracks the ranges and errors in the chunks of one reply, in bounded memory.</summary>
 internal sealed class ReplyProgress
 {
-    /// <summary>Runs of a read that arrived apart from each other; beyond this the reply is refused. Real servers send in order
-    /// or a few runs at a time.</summary>
+    /// <summary>Maximum number of disjoint ranges in a read reply. Real servers send them nearly in order.</summary>
     private const int MaxRuns = 4096;
 
-    /// <summary>Chunks that carry no data (errors) in one reply.</summary>
     private const int MaxErrorChunks = 64;
 
     private long contiguousEnd;
@@ -274,15 +263,15 @@ internal sealed class ReplyProgress
 
     public bool IsComplete(long length) => contiguousEnd == length;
 
-    /// <returns>False where a server sends more of them than makes sense.</returns>
+    /// <returns>False if the reply has too many error chunks.</returns>
     public bool TryAddError(BlockStatus error)
     {
         Error = Error == BlockStatus.Ok ? error : Error;
         return ++errorChunks <= MaxErrorChunks;
     }
 
-    /// <summary>Notes that [start, end) of the read arrived.</summary>
-    /// <returns>False where it overlaps what came before (proto.md forbids it), or is too scattered.</returns>
+    /// <summary>Records that [start, end) of the read arrived.</summary>
+    /// <returns>False if it overlaps an earlier range (proto.md forbids it), or is too scattered.</returns>
     public bool TryAddRun(long start, long end)
     {
         if (start == contiguousEnd && runs is null or { Count: 0 })

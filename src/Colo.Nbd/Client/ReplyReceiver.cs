@@ -5,18 +5,15 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// Reads the replies of one connection and answers the requests: all that one receive brought, in one batch. Receive thread only.
-/// </summary>
-/// <remarks>Believes nothing: a reply must belong to a request on the wire, have the form that was negotiated and a length that its
-/// kind can have; anything else ends the connection. Holds one buffer, whatever is sent.</remarks>
+/// <summary>Parses replies and completes their requests, one batch per receive. Runs on the receive thread.</summary>
+/// <remarks>A reply with an unknown cookie, a wrong format or an invalid length closes the connection.</remarks>
 internal sealed class ReplyReceiver(
     RequestPipeline pipeline, NbdExportInfo export, NbdClientOptions options, byte[] buffer)
 {
-    /// <summary>An error chunk: code, a message within the limit of strings, an offset.</summary>
+    /// <summary>Error code, message length, message and offset.</summary>
     private const int MaxErrorPayloadBytes = 4 + 2 + NbdLimits.MaxStringBytes + 8;
 
-    /// <summary>From here on a read's data is received where its caller wants it; below, one receive brings it with its neighbours.</summary>
+    /// <summary>Read data of at least this size is received directly into the caller's buffer.</summary>
     private const int DirectReceiveBytes = 32 << 10;
 
     private int start;
@@ -82,7 +79,7 @@ internal sealed class ReplyReceiver(
         return received;
     }
 
-    /// <returns>False when it needs more bytes.</returns>
+    /// <returns>False if more bytes are needed.</returns>
     private bool Step() => mode switch
     {
         Mode.Data => StepData(),
@@ -99,17 +96,17 @@ internal sealed class ReplyReceiver(
         }
 
         PendingRequest request = pipeline.Find(header.Cookie) ?? throw new NbdClientException(
-            NbdClientErrorKind.UnknownCookie, $"{options.Endpoint}: a reply with cookie {header.Cookie:x16}, which is no request of ours");
+            NbdClientErrorKind.UnknownCookie, $"{options.Endpoint}: reply with unknown cookie {header.Cookie:x16}");
         if (header.IsSimple)
         {
-            TakeSimpleReply(request, header);
+            HandleSimpleReply(request, header);
             return true;
         }
 
-        return TakeChunk(request, header, bytes[header.HeaderBytes..]);
+        return HandleChunk(request, header, bytes[header.HeaderBytes..]);
     }
 
-    private void TakeSimpleReply(PendingRequest request, in ReplyHeader header)
+    private void HandleSimpleReply(PendingRequest request, in ReplyHeader header)
     {
         BlockStatus status = StatusOf(header.Error);
         bool needsChunks = request.Command == NbdCommand.BlockStatus
@@ -130,8 +127,8 @@ internal sealed class ReplyReceiver(
         pipeline.Complete(request, status);
     }
 
-    /// <summary>One structured or extended reply chunk. Consumes it, or nothing where more bytes are needed (false).</summary>
-    private bool TakeChunk(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
+    /// <summary>Consumes one chunk. Returns false and consumes nothing if more bytes are needed.</summary>
+    private bool HandleChunk(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
     {
         if (header.Offset is { } offset && offset != request.Offset)
         {
@@ -146,20 +143,20 @@ internal sealed class ReplyReceiver(
                 Finish(request);
                 return true;
             case NbdReplyType.OffsetData:
-                return TakeOffsetData(request, header, payload);
+                return HandleOffsetData(request, header, payload);
             case NbdReplyType.OffsetHole:
-                return TakeOffsetHole(request, header, payload);
+                return HandleOffsetHole(request, header, payload);
             case NbdReplyType.BlockStatus when !export.ExtendedHeaders:
             case NbdReplyType.BlockStatusExtended when export.ExtendedHeaders:
-                return TakeBlockStatus(request, header, payload);
+                return HandleBlockStatus(request, header, payload);
             default:
                 return ((ushort)header.Type & 0x8000) != 0
-                    ? TakeError(request, header, payload)
+                    ? HandleError(request, header, payload)
                     : throw Unexpected(request, $"a chunk of type {header.Type}");
         }
     }
 
-    private bool TakeOffsetData(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
+    private bool HandleOffsetData(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
     {
         ulong length = header.PayloadBytes;
         RequireCommand(request, NbdCommand.Read, NbdReplyType.OffsetData);
@@ -175,7 +172,7 @@ internal sealed class ReplyReceiver(
         return true;
     }
 
-    private bool TakeOffsetHole(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
+    private bool HandleOffsetHole(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
     {
         ulong length = header.PayloadBytes;
         RequireCommand(request, NbdCommand.Read, NbdReplyType.OffsetHole);
@@ -194,7 +191,7 @@ internal sealed class ReplyReceiver(
         return true;
     }
 
-    private bool TakeBlockStatus(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
+    private bool HandleBlockStatus(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
     {
         ulong length = header.PayloadBytes;
         NbdReplyType type = export.ExtendedHeaders ? NbdReplyType.BlockStatusExtended : NbdReplyType.BlockStatus;
@@ -217,19 +214,19 @@ internal sealed class ReplyReceiver(
         bool isAllocation = context == export.BaseAllocationId;
         if (isAllocation ? request.Reply.HasExtents : context != export.CheckpointId || request.Reply.HasOtherContext)
         {
-            throw Unexpected(request, $"block status of context {context}, twice or not asked for");
+            throw Unexpected(request, $"block status of context {context}, duplicate or not requested");
         }
 
         request.Reply.HasExtents |= isAllocation;
         request.Reply.HasOtherContext |= !isAllocation;
         start += header.HeaderBytes + prefixBytes;
 
-        // Where only the checkpoint context speaks, its descriptors are passed over: beyond the end nothing is collected.
+        // Skip the descriptors of the checkpoint context by starting at the end of the request.
         BeginPayload(Mode.Extents, request, isAllocation ? 0 : request.Length, descriptors, header.IsDone);
         return true;
     }
 
-    private bool TakeError(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
+    private bool HandleError(PendingRequest request, in ReplyHeader header, ReadOnlySpan<byte> payload)
     {
         (NbdReplyType type, ulong length) = (header.Type, header.PayloadBytes);
         RequireLength(length is >= 6 and <= MaxErrorPayloadBytes, request, type, length);
@@ -329,7 +326,7 @@ internal sealed class ReplyReceiver(
         }
     }
 
-    /// <summary>The reply is whole: an error was told, or everything asked for is there.</summary>
+    /// <summary>A finished reply must contain an error or all requested data.</summary>
     private void Finish(PendingRequest request)
     {
         ReplyProgress reply = request.Reply;
@@ -337,13 +334,13 @@ internal sealed class ReplyReceiver(
             && ((request.Command == NbdCommand.Read && !reply.IsComplete(request.Length))
                 || (request.Command == NbdCommand.BlockStatus && !reply.HasExtents)))
         {
-            throw Unexpected(request, "a reply that ends without all that was asked for");
+            throw Unexpected(request, "an incomplete reply");
         }
 
         pipeline.Complete(request, reply.Error);
     }
 
-    /// <returns>Where in the request's buffer the run starts.</returns>
+    /// <returns>The offset of the run in the request's buffer.</returns>
     private long AddRun(PendingRequest request, ulong offset, long length)
     {
         if (offset < (ulong)request.Offset || offset - (ulong)request.Offset > (ulong)(request.Length - length))
@@ -354,7 +351,7 @@ internal sealed class ReplyReceiver(
         long at = (long)offset - request.Offset;
         return request.Reply.TryAddRun(at, at + length)
             ? at
-            : throw Unexpected(request, $"data at {offset}, {length} bytes, twice or too scattered");
+            : throw Unexpected(request, $"data at {offset}, {length} bytes, overlapping or too fragmented");
     }
 
     private void RequireCommand(PendingRequest request, NbdCommand command, NbdReplyType type)
@@ -388,15 +385,10 @@ internal sealed class ReplyReceiver(
     };
 }
 
-/// <summary>The fixed part of a reply or reply chunk, in whichever of the three forms was agreed on (proto.md, "Transmission").</summary>
-/// <param name="IsSimple">Then <paramref name="Error"/> counts, else the rest.</param>
-/// <param name="Error">NBD errno of a simple reply.</param>
-/// <param name="Cookie">Whose reply.</param>
-/// <param name="Type">Kind of chunk.</param>
-/// <param name="IsDone">The last chunk.</param>
-/// <param name="Offset">Extended replies repeat the request's; else null.</param>
-/// <param name="PayloadBytes">As claimed by the server: unchecked.</param>
-/// <param name="HeaderBytes">Length of this header on the wire.</param>
+/// <summary>Header of a simple, structured or extended reply (proto.md, "Transmission").</summary>
+/// <param name="Error">Valid only in a simple reply.</param>
+/// <param name="Offset">Set only in an extended reply.</param>
+/// <param name="PayloadBytes">Not validated yet.</param>
 internal readonly record struct ReplyHeader(
     bool IsSimple, uint Error, ulong Cookie, NbdReplyType Type, bool IsDone, long? Offset, ulong PayloadBytes, int HeaderBytes)
 {
@@ -404,9 +396,9 @@ internal readonly record struct ReplyHeader(
     private const int ChunkBytes = 20;
     private const int ExtendedBytes = 32;
 
-    /// <returns>False when more bytes are needed.</returns>
-    /// <exception cref="NbdClientException">the magic is none that was agreed on.</exception>
-    public static bool TryParse(ReadOnlySpan<byte> bytes, NbdExportInfo agreed, NbdEndpoint endpoint, out ReplyHeader header)
+    /// <returns>False if more bytes are needed.</returns>
+    /// <exception cref="NbdClientException">The magic does not match the negotiated format.</exception>
+    public static bool TryParse(ReadOnlySpan<byte> bytes, NbdExportInfo negotiated, NbdEndpoint endpoint, out ReplyHeader header)
     {
         header = default;
         if (bytes.Length < SimpleBytes)
@@ -418,20 +410,20 @@ internal readonly record struct ReplyHeader(
         ulong cookie = BinaryPrimitives.ReadUInt64BigEndian(bytes[8..]);
         switch (magic)
         {
-            case NbdMagic.SimpleReply when !agreed.ExtendedHeaders:
+            case NbdMagic.SimpleReply when !negotiated.ExtendedHeaders:
                 header = new ReplyHeader(
                     true, BinaryPrimitives.ReadUInt32BigEndian(bytes[4..]), cookie, NbdReplyType.None, true, null, 0, SimpleBytes);
                 return true;
-            case NbdMagic.StructuredReply when agreed is { StructuredReplies: true, ExtendedHeaders: false }:
+            case NbdMagic.StructuredReply when negotiated is { StructuredReplies: true, ExtendedHeaders: false }:
                 return bytes.Length >= ChunkBytes && ParseChunk(
                     bytes, cookie, null, BinaryPrimitives.ReadUInt32BigEndian(bytes[16..]), ChunkBytes, out header);
-            case NbdMagic.ExtendedReply when agreed.ExtendedHeaders:
+            case NbdMagic.ExtendedReply when negotiated.ExtendedHeaders:
                 return bytes.Length >= ExtendedBytes && ParseChunk(
                     bytes, cookie, BinaryPrimitives.ReadInt64BigEndian(bytes[16..]),
                     BinaryPrimitives.ReadUInt64BigEndian(bytes[24..]), ExtendedBytes, out header);
             default:
                 throw new NbdClientException(
-                    NbdClientErrorKind.BadMagic, $"{endpoint}: reply magic {magic:x8} is none that was agreed on");
+                    NbdClientErrorKind.BadMagic, $"{endpoint}: reply magic {magic:x8} does not match the negotiated format");
         }
     }
 

@@ -5,17 +5,15 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Client;
 
 /// <summary>
-/// The requests of one client: the table of those on the wire, the queue of those that wait for a place in it, and what is
-/// gathered for the next send. Keeps the order of the calls on the wire, also over a reconnect.
+/// Sends the requests of one client in call order. Requests wait in a queue while the <see cref="RequestTable"/> is full.
 /// </summary>
 /// <remarks>
-/// Sending never blocks a caller: whoever finds another thread sending leaves its requests to that one, and what the socket does
-/// not take goes to a thread of its own (<see cref="SendRemainder"/>). Memory is bounded by the table: a request keeps its place
-/// until its reply.
+/// Sending never blocks the caller. If another thread is sending, that thread also sends the new requests. If the socket is full, a
+/// background thread continues (<see cref="SendRemainder"/>).
 /// </remarks>
 internal sealed class RequestPipeline : IBatchSink
 {
-    /// <summary>After this many rounds for others a sender hands over: its caller has work of its own.</summary>
+    /// <summary>A caller sends at most this many batches. Then the background thread continues, so that the caller can return.</summary>
     private const int MaxSendRounds = 8;
 
     private readonly NbdClientOptions options;
@@ -46,20 +44,20 @@ internal sealed class RequestPipeline : IBatchSink
         sending = new SendBatch(options.CoalesceBytes);
     }
 
-    /// <summary>Ok while requests are taken; afterwards what every request is answered.</summary>
+    /// <summary>Ok while the pipeline is open. After that, the status of every new request.</summary>
     public BlockStatus ClosedStatus { get; private set; }
 
     public PendingRequest Rent(NbdCommand command, NbdCommandFlags flags, long offset, long length) =>
         pool.Rent(command, flags, offset, length);
 
-    /// <summary>Puts the request behind all earlier ones; it leaves at the end of the caller's batch.</summary>
+    /// <summary>Queues the request. It is sent at the end of the caller's <see cref="IoBatch"/>.</summary>
     public ValueTask<BlockStatus> Submit(PendingRequest request)
     {
         ValueTask<BlockStatus> answer = new(request, request.Version);
         BlockStatus refusal;
         lock (gate)
         {
-            refusal = TryTake(request);
+            refusal = TryEnqueue(request);
         }
 
         if (refusal == BlockStatus.Ok)
@@ -90,10 +88,9 @@ internal sealed class RequestPipeline : IBatchSink
         SendAsOwner(MaxSendRounds);
     }
 
-    /// <summary>The request on the wire with this cookie, or null.</summary>
     public PendingRequest? Find(ulong cookie) => table.Find(cookie);
 
-    /// <summary>Takes the request off the wire and answers it. Receive thread only.</summary>
+    /// <summary>Call only on the receive thread.</summary>
     public void Complete(PendingRequest request, BlockStatus status)
     {
         bool hasMore;
@@ -121,7 +118,7 @@ internal sealed class RequestPipeline : IBatchSink
         request.Answer(status);
     }
 
-    /// <summary>A new connection: what waits goes onto it.</summary>
+    /// <summary>Starts sending after the handshake.</summary>
     public void Attach(ClientTransport newTransport, bool useExtendedHeaders)
     {
         lock (gate)
@@ -134,8 +131,7 @@ internal sealed class RequestPipeline : IBatchSink
     }
 
     /// <summary>
-    /// The connection is gone (its transport aborted): takes everything off the wire and, to be sent again, in front of what
-    /// waits. Answers those that cannot be sent twice.
+    /// Stops sending after the transport was aborted. Fails the checkpoints in flight. <see cref="Close"/> fails the other requests.
     /// </summary>
     public void Detach()
     {
@@ -149,7 +145,7 @@ internal sealed class RequestPipeline : IBatchSink
             }
         }
 
-        // Nobody fills or sends them now. This may answer a request whose reply overtook its payload: not under the lock.
+        // No other thread uses the batches now. Clear them outside the lock, because that may complete a request.
         sending.Clear();
         filling.Clear();
         lock (gate)
@@ -162,10 +158,10 @@ internal sealed class RequestPipeline : IBatchSink
             inFlight.ForEach(waiting.Enqueue);
         }
 
-        AnswerAll(checkpoints, BlockStatus.IoError);
+        FailAll(checkpoints, BlockStatus.IoError);
     }
 
-    /// <summary>No more requests: what waits, and all that comes, is answered <paramref name="status"/>. Only when detached.</summary>
+    /// <summary>Fails all queued and future requests. The pipeline must be detached.</summary>
     public void Close(BlockStatus status)
     {
         PendingRequest[] left;
@@ -178,10 +174,10 @@ internal sealed class RequestPipeline : IBatchSink
             remainder.Release();
         }
 
-        AnswerAll(left, status);
+        FailAll(left, status);
     }
 
-    /// <summary>Takes no new request; those on the wire may still be answered, and DISC goes behind them.</summary>
+    /// <summary>Rejects new requests and sends NBD_CMD_DISC. Requests in flight may still get their replies.</summary>
     public void BeginClose()
     {
         PendingRequest[] left;
@@ -197,7 +193,7 @@ internal sealed class RequestPipeline : IBatchSink
         }
 
         FlushBatch();
-        AnswerAll(left, BlockStatus.Shutdown);
+        FailAll(left, BlockStatus.Shutdown);
     }
 
     public NbdClientCounters Snapshot()
@@ -209,7 +205,7 @@ internal sealed class RequestPipeline : IBatchSink
         }
     }
 
-    /// <summary>Writes, zeroes and discards by the time from the wire to their answer; the receive thread alone counts.</summary>
+    /// <summary>Needs no lock, because only the receive thread updates the buckets.</summary>
     public long[] ChangeLatencies()
     {
         long[] copy = new long[LatencyBuckets.Count];
@@ -229,7 +225,7 @@ internal sealed class RequestPipeline : IBatchSink
         }
     }
 
-    private BlockStatus TryTake(PendingRequest request)
+    private BlockStatus TryEnqueue(PendingRequest request)
     {
         if (ClosedStatus != BlockStatus.Ok)
         {
@@ -254,7 +250,6 @@ internal sealed class RequestPipeline : IBatchSink
         return BlockStatus.Ok;
     }
 
-    /// <returns>Whether anything was put on the wire.</returns>
     private bool FillTable()
     {
         bool any = false;
@@ -289,7 +284,7 @@ internal sealed class RequestPipeline : IBatchSink
             }
             catch (Exception e) when (e is IOException or ObjectDisposedException or InvalidOperationException)
             {
-                // The receive thread sees the end too, and decides what becomes of the requests.
+                // The receive thread also sees the failure and fails the requests.
                 sendFailed = true;
                 to.Abort();
                 break;
@@ -331,7 +326,7 @@ internal sealed class RequestPipeline : IBatchSink
         remainder.Release();
     }
 
-    /// <summary>The thread that waits for a socket that is full, so that no caller does.</summary>
+    /// <summary>Waits for a full socket on a background thread, so that no caller blocks.</summary>
     private void SendRemainder()
     {
         while (true)
@@ -355,7 +350,7 @@ internal sealed class RequestPipeline : IBatchSink
     private TimeSpan OldestInFlight() =>
         table.OldestTimestamp() is { } oldest ? options.TimeProvider.GetElapsedTime(oldest) : TimeSpan.Zero;
 
-    private void AnswerAll(IReadOnlyList<PendingRequest> all, BlockStatus status)
+    private void FailAll(IReadOnlyList<PendingRequest> all, BlockStatus status)
     {
         using IoBatch.Scope batch = IoBatch.Begin();
         foreach (PendingRequest request in all)
@@ -366,10 +361,8 @@ internal sealed class RequestPipeline : IBatchSink
     }
 }
 
-/// <summary>
-/// Requests gathered for one send: headers and small payloads in one buffer, large payloads where their callers have them.
-/// </summary>
-/// <remarks>Filled under the pipeline's lock, sent by one thread at a time; never both at once.</remarks>
+/// <summary>The requests of one send. Headers and small payloads share a buffer. Large payloads stay in their callers' buffers.</summary>
+/// <remarks>A batch is either filled under the pipeline's lock or sent by one thread, never both at the same time.</remarks>
 internal sealed class SendBatch(int coalesceBytes)
 {
     private const int CompactHeaderBytes = 28;
@@ -404,7 +397,7 @@ internal sealed class SendBatch(int coalesceBytes)
         WriteHeader(
             Reserve(extended ? ExtendedHeaderBytes : CompactHeaderBytes), NbdCommand.Disconnect, NbdCommandFlags.None, 0, 0, 0, extended);
 
-    /// <returns>True when all is sent; false when the socket takes no more now.</returns>
+    /// <returns>False if the socket is full.</returns>
     /// <exception cref="IOException">the connection has ended.</exception>
     public bool TrySend(ClientTransport transport, ref long sends)
     {
@@ -429,7 +422,7 @@ internal sealed class SendBatch(int coalesceBytes)
                 sendingSegment++;
                 sentOfSegment = 0;
 
-                // Last: from here on the request may be answered and used again.
+                // This must be the last step, because the request may complete and be reused.
                 request?.EndSending();
             }
         }
@@ -437,7 +430,7 @@ internal sealed class SendBatch(int coalesceBytes)
         return transport.TryFlush();
     }
 
-    /// <summary>Forgets everything; payloads that were not sent are given back.</summary>
+    /// <summary>Empties the batch and releases the unsent payloads.</summary>
     public void Clear()
     {
         int from = sendingSegment;
@@ -480,7 +473,7 @@ internal sealed class SendBatch(int coalesceBytes)
     {
         if (used + bytes > buffer.Length)
         {
-            // Bounded: by the requests in flight times header and coalesced payload.
+            // The size is limited to MaxInFlight times a header and a coalesced payload.
             Array.Resize(ref buffer, Math.Max(used + bytes, buffer.Length * 2));
         }
 

@@ -6,7 +6,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>What an export says of itself: the data of NBD_REP_SERVER and NBD_REP_INFO.</summary>
+/// <summary>Encodes NBD_REP_SERVER and NBD_REP_INFO.</summary>
 internal static class InfoReplies
 {
     /// <summary>A client that did not ask for block sizes may assume that 512 works (proto.md, "Block size constraints").</summary>
@@ -57,7 +57,8 @@ internal static class InfoReplies
         byte[] data = new byte[14];
         BinaryPrimitives.WriteUInt16BigEndian(data, (ushort)NbdInfo.BlockSize);
         BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(2), (uint)capabilities.MinimumBlockBytes);
-        uint preferred = (uint)Math.Max(capabilities.PreferredBlockBytes, Math.Max(AssumedMinimumBlockBytes, capabilities.MinimumBlockBytes));
+        uint preferred =
+            (uint)Math.Max(capabilities.PreferredBlockBytes, Math.Max(AssumedMinimumBlockBytes, capabilities.MinimumBlockBytes));
         BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(6), preferred);
         BinaryPrimitives.WriteUInt32BigEndian(data.AsSpan(10), NbdLimits.MaxPayloadBytes);
         return data;

@@ -18,7 +18,7 @@ internal sealed class MetaContextOptions(OptionChannel channel, ExportLookup exp
     private bool baseAllocation;
     private bool checkpoint;
 
-    /// <summary>A selection holds for the export name that it was made for, and for no other.</summary>
+    /// <summary>A selection is valid only for the export name that it was made for.</summary>
     public (bool BaseAllocation, bool Checkpoint) SelectedFor(string name) =>
         string.Equals(name, selectedName, StringComparison.Ordinal) ? (baseAllocation, checkpoint) : (false, false);
 
@@ -49,7 +49,7 @@ internal sealed class MetaContextOptions(OptionChannel channel, ExportLookup exp
 
     public void Set(ReadOnlySpan<byte> data, ReplyFormat format)
     {
-        Forget(); // also where this one fails: proto.md
+        Forget(); // proto.md: even a failed SET clears the selection
         Query query = Query.Parse(data, format);
         NbdExport export = exports.Find(query.Name);
         selectedName = query.Name;

@@ -3,7 +3,7 @@ using Colo.Nbd.Server;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>How replies are framed; each includes the duties of the one before.</summary>
+/// <summary>Each format extends the previous one.</summary>
 internal enum ReplyFormat
 {
     Simple,
@@ -11,15 +11,13 @@ internal enum ReplyFormat
     Extended,
 }
 
-/// <summary>What a handshake agreed on.</summary>
-/// <param name="Stream">What transmission reads and writes: the transport, or TLS over it.</param>
-/// <param name="Export">The one export of this connection.</param>
-/// <param name="Format">Framing of requests and replies.</param>
-/// <param name="BaseAllocation">The meta context base:allocation was selected for this export.</param>
-/// <param name="Checkpoint">The meta context colo:checkpoint was selected for this export.</param>
+/// <summary>The result of a handshake.</summary>
+/// <param name="Stream">The transport, or TLS over it.</param>
+/// <param name="BaseAllocation">The client selected the meta context base:allocation.</param>
+/// <param name="Checkpoint">The client selected the meta context colo:checkpoint.</param>
 internal sealed record NegotiatedSession(
     Stream Stream, NbdExport Export, ReplyFormat Format, bool BaseAllocation = false, bool Checkpoint = false)
 {
-    /// <summary>Serves the requests: the export's device, or what it gave this connection alone.</summary>
+    /// <summary>The export's device, or this connection's <see cref="IClientDevice"/>.</summary>
     public IBlockDevice Device { get; init; } = Export.Device;
 }

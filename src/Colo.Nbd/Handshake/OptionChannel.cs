@@ -5,20 +5,19 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Handshake;
 
 /// <summary>
-/// Options in, option replies out, over whatever stream is current. Reads exactly what an option holds and never ahead, so that
-/// nothing sent in plaintext before TLS can be taken for something sent inside it.
+/// Reads options and writes their replies. Never reads ahead, so that plaintext sent before STARTTLS cannot pass as encrypted data.
 /// </summary>
 internal sealed class OptionChannel(Stream stream)
 {
     private const int OptionHeaderBytes = 16;
     private const int ReplyHeaderBytes = 20;
 
-    /// <summary>More than this is not drained either: the peer is no NBD client.</summary>
+    /// <summary>A longer option closes the connection. No NBD client sends one.</summary>
     private const uint MaxDrainedBytes = NbdLimits.MaxPayloadBytes;
 
     public Stream Stream { get; set; } = stream;
 
-    /// <summary>An option's header and data; the data is empty and TooBig set where it was longer than we take (and drained).</summary>
+    /// <summary>If TooBig is set, the data was discarded.</summary>
     public readonly record struct Received(NbdOption Option, byte[] Data, bool TooBig);
 
     public Received ReadOption()
@@ -28,7 +27,7 @@ internal sealed class OptionChannel(Stream stream)
         ulong magic = BinaryPrimitives.ReadUInt64BigEndian(header);
         if (magic != NbdMagic.Option)
         {
-            throw new HandshakeException($"no option magic but 0x{magic:x16}");
+            throw new HandshakeException($"invalid option magic 0x{magic:x16}");
         }
 
         NbdOption option = (NbdOption)BinaryPrimitives.ReadUInt32BigEndian(header[8..]);
@@ -52,7 +51,7 @@ internal sealed class OptionChannel(Stream stream)
         }
         catch (EndOfStreamException e)
         {
-            throw new HandshakeException("the client left in the middle of the handshake", e);
+            throw new HandshakeException("the client disconnected during the handshake", e);
         }
     }
 
@@ -73,7 +72,6 @@ internal sealed class OptionChannel(Stream stream)
         Write(message);
     }
 
-    /// <summary>A refusal, with the reason for a person to read (proto.md allows a message in every error reply).</summary>
     public void ReplyError(NbdOption option, NbdOptionReply reply, string reason)
     {
         byte[] text = Encoding.UTF8.GetBytes(reason);
@@ -84,7 +82,7 @@ internal sealed class OptionChannel(Stream stream)
     {
         if (length > MaxDrainedBytes)
         {
-            throw new HandshakeException($"option {option} of {length} bytes");
+            throw new HandshakeException($"option {option} is too long: {length} bytes");
         }
 
         byte[] sink = new byte[NbdLimits.MaxOptionBytes];
@@ -97,10 +95,7 @@ internal sealed class OptionChannel(Stream stream)
     }
 }
 
-/// <summary>
-/// Reads an option's data front to back. Whatever does not fit, or is no string that NBD allows, throws <see cref="Malformed"/>
-/// (answered with ERR_INVALID): nothing of it reaches logic unparsed.
-/// </summary>
+/// <summary>Parses an option's data. Invalid data throws <see cref="Malformed"/>, which becomes NBD_REP_ERR_INVALID.</summary>
 internal ref struct OptionPayload(ReadOnlySpan<byte> data)
 {
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
@@ -111,7 +106,7 @@ internal ref struct OptionPayload(ReadOnlySpan<byte> data)
 
     public ushort ReadUInt16() => BinaryPrimitives.ReadUInt16BigEndian(Take(2));
 
-    /// <summary>A string with its length in front.</summary>
+    /// <summary>Reads a length-prefixed string.</summary>
     public string ReadString()
     {
         uint length = ReadUInt32();
@@ -120,7 +115,6 @@ internal ref struct OptionPayload(ReadOnlySpan<byte> data)
             : Decode(Take((int)length));
     }
 
-    /// <summary>All that is left, as one string.</summary>
     public string ReadRemainingString() => rest.Length > NbdLimits.MaxStringBytes
         ? throw new Malformed($"a string of {rest.Length} bytes, more than {NbdLimits.MaxStringBytes}")
         : Decode(Take(rest.Length));
@@ -154,7 +148,7 @@ internal ref struct OptionPayload(ReadOnlySpan<byte> data)
     {
         if (rest.Length < count)
         {
-            throw new Malformed($"too short: {count} bytes wanted where {rest.Length} are left");
+            throw new Malformed($"too short: expected {count} bytes, found {rest.Length}");
         }
 
         ReadOnlySpan<byte> taken = rest[..count];
@@ -162,6 +156,5 @@ internal ref struct OptionPayload(ReadOnlySpan<byte> data)
         return taken;
     }
 
-    /// <summary>The option's data is wrong; the handshake goes on.</summary>
     public sealed class Malformed(string message) : Exception(message);
 }

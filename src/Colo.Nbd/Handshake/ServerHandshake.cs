@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Nbd.Handshake;
 
 /// <summary>
-/// The server's side of the fixed newstyle handshake (proto.md, "Handshake phase"), over a blocking stream: greeting, then options
-/// until one of them starts transmission. Bounded in time by its owner, who ends the stream.
+/// Server side of the fixed newstyle handshake (proto.md, "Handshake phase"). It blocks. The caller enforces the timeout by closing the
+/// stream.
 /// </summary>
 internal sealed class ServerHandshake
 {
@@ -22,13 +22,8 @@ internal sealed class ServerHandshake
     private readonly Func<NbdExport, NbdPeer, EnterResult> enter;
     private bool noZeroes;
 
-    /// <param name="transport">Owned by the caller.</param>
-    /// <param name="peer">As the transport knows it.</param>
-    /// <param name="tls">Null: no TLS.</param>
-    /// <param name="provider">Asked for each name.</param>
-    /// <param name="log">Where refusals go.</param>
-    /// <param name="enter">Puts this connection on the export's list, or says that the export takes none.</param>
-    /// <param name="token">Ends a wait for the provider.</param>
+    /// <param name="enter">Registers the connection with the export.</param>
+    /// <param name="token">Cancels a call to the provider.</param>
     public ServerHandshake(
         Stream transport,
         NbdPeer peer,
@@ -46,15 +41,15 @@ internal sealed class ServerHandshake
         metaContexts = new MetaContextOptions(channel, exports);
     }
 
-    /// <summary>With the verified certificate, once TLS is on.</summary>
+    /// <summary>Includes the verified certificate after STARTTLS.</summary>
     public NbdPeer Peer => exports.Peer;
 
     private ReplyFormat Format { get; set; }
 
     private NbdTlsMode TlsMode => tls?.Mode ?? NbdTlsMode.None;
 
-    /// <summary>Null when the client ended it in good order (ABORT).</summary>
-    /// <exception cref="HandshakeException">the client broke the protocol, or may not go on.</exception>
+    /// <summary>Returns null if the client sent NBD_OPT_ABORT.</summary>
+    /// <exception cref="HandshakeException">The client violated the protocol or was rejected.</exception>
     public NegotiatedSession? Run()
     {
         bool fixedNewstyle = Greet();
@@ -123,7 +118,7 @@ internal sealed class ServerHandshake
 
         if (TlsMode == NbdTlsMode.Required && !Peer.IsTls && received.Option != NbdOption.StartTls)
         {
-            RefuseOrClose(received.Option, NbdOptionReply.ErrorTlsRequired, "this server asks for TLS first");
+            RefuseOrClose(received.Option, NbdOptionReply.ErrorTlsRequired, "this server requires TLS");
             return null;
         }
 
@@ -177,7 +172,7 @@ internal sealed class ServerHandshake
                 metaContexts.Set(data, Format);
                 return null;
             default:
-                throw new OptionRefusedException(NbdOptionReply.ErrorUnsupported, "this server does not know that option");
+                throw new OptionRefusedException(NbdOptionReply.ErrorUnsupported, "unsupported option");
         }
     }
 
@@ -203,7 +198,7 @@ internal sealed class ServerHandshake
     {
         if (TlsMode == NbdTlsMode.None)
         {
-            throw new OptionRefusedException(NbdOptionReply.ErrorUnsupported, "this server has no TLS");
+            throw new OptionRefusedException(NbdOptionReply.ErrorUnsupported, "TLS is not enabled on this server");
         }
 
         if (Peer.IsTls)
@@ -225,7 +220,7 @@ internal sealed class ServerHandshake
 
         exports.Peer = Peer with { IsTls = true, Certificate = certificate };
 
-        // Whatever was agreed in plaintext may be an attacker's (CVE-2021-3716): begin anew.
+        // Discard what was negotiated in plaintext. An attacker may have injected it (CVE-2021-3716).
         Format = ReplyFormat.Simple;
         metaContexts.Forget();
     }
@@ -234,12 +229,12 @@ internal sealed class ServerHandshake
     {
         if (Format == ReplyFormat.Extended)
         {
-            throw new OptionRefusedException(NbdOptionReply.ErrorExtendedHeadersRequired, "extended headers are already agreed on");
+            throw new OptionRefusedException(NbdOptionReply.ErrorExtendedHeadersRequired, "extended headers are already negotiated");
         }
 
         if (Format == ReplyFormat.Structured)
         {
-            throw new OptionRefusedException(NbdOptionReply.ErrorInvalid, "structured replies are already agreed on");
+            throw new OptionRefusedException(NbdOptionReply.ErrorInvalid, "structured replies are already negotiated");
         }
 
         Format = ReplyFormat.Structured;
@@ -250,7 +245,7 @@ internal sealed class ServerHandshake
     {
         if (Format == ReplyFormat.Extended)
         {
-            throw new OptionRefusedException(NbdOptionReply.ErrorInvalid, "extended headers are already agreed on");
+            throw new OptionRefusedException(NbdOptionReply.ErrorInvalid, "extended headers are already negotiated");
         }
 
         Format = ReplyFormat.Extended;
@@ -301,8 +296,10 @@ internal sealed class ServerHandshake
         return Negotiated(export, name);
     }
 
-    /// <summary>Before the answer, and the last thing that can refuse: whoever closes the export from here on cuts this connection too.
-    /// On the list only after the answer, it would miss the cut, and a former primary could still write.</summary>
+    /// <summary>
+    /// Registers the connection. This must be the last check before the reply. After the reply, closing the export could miss this
+    /// connection, and a former primary could still write.
+    /// </summary>
     private void Enter(NbdExport export)
     {
         switch (enter(export, Peer))
@@ -310,7 +307,7 @@ internal sealed class ServerHandshake
             case EnterResult.Closed:
                 throw ExportLookup.Closed(export);
             case EnterResult.Full:
-                throw new OptionRefusedException(NbdOptionReply.ErrorPolicy, $"export '{export.Name}' has as many connections as it may");
+                throw new OptionRefusedException(NbdOptionReply.ErrorPolicy, $"export '{export.Name}' has reached its connection limit");
             default:
                 break;
         }
@@ -322,7 +319,7 @@ internal sealed class ServerHandshake
         return new(channel.Stream, export, Format, baseAllocation, checkpoint);
     }
 
-    /// <summary>EXPORT_NAME has no error reply: all that is left is to close.</summary>
+    /// <summary>EXPORT_NAME has no error reply, so the server closes the connection instead.</summary>
     private void RefuseOrClose(NbdOption option, NbdOptionReply reply, string reason)
     {
         if (option == NbdOption.ExportName)
@@ -335,17 +332,16 @@ internal sealed class ServerHandshake
     }
 }
 
-/// <summary>Where a handshake writes what it refuses.</summary>
 internal readonly record struct HandshakeLog(ILogger Logger, long ConnectionId);
 
-/// <summary>The provider, asked in the name of this peer. Waits on the connection's own thread, which has nothing else to do.</summary>
+/// <summary>Queries the provider for one peer. Blocks the connection's own thread.</summary>
 internal sealed class ExportLookup(INbdExportProvider provider, NbdPeer peer, CancellationToken token)
 {
     public NbdPeer Peer { get; set; } = peer;
 
     public IReadOnlyList<NbdExport> List() => provider.ListAsync(Peer, token).AsTask().GetAwaiter().GetResult();
 
-    /// <exception cref="OptionRefusedException">there is none, or not for this peer.</exception>
+    /// <exception cref="OptionRefusedException">The export does not exist, or this peer may not use it.</exception>
     public NbdExport Find(string name)
     {
         NbdExportAnswer answer = provider.FindAsync(name, Peer, token).AsTask().GetAwaiter().GetResult();
@@ -357,10 +353,10 @@ internal sealed class ExportLookup(INbdExportProvider provider, NbdPeer peer, Ca
         new(NbdOptionReply.ErrorShutdown, $"export '{export.Name}' is closed");
 }
 
-/// <summary>The peer broke the handshake beyond repair; the message says how. The connection is closed.</summary>
+/// <summary>A fatal protocol error. The server closes the connection.</summary>
 internal sealed class HandshakeException(string message, Exception? inner = null) : Exception(message, inner);
 
-/// <summary>An option that gets an error reply; the handshake goes on.</summary>
+/// <summary>The option gets an error reply, and the handshake continues.</summary>
 internal sealed class OptionRefusedException(NbdOptionReply reply, string message) : Exception(message)
 {
     public NbdOptionReply Reply { get; } = reply;

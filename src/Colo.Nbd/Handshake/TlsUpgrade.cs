@@ -6,15 +6,13 @@ using Colo.Nbd.Server;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>The TLS handshake behind NBD_OPT_STARTTLS.</summary>
+/// <summary>The TLS handshake after NBD_OPT_STARTTLS.</summary>
 internal static class TlsUpgrade
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
-    /// <param name="transport">Positioned behind STARTTLS; closed with the returned stream.</param>
-    /// <param name="tls">Our certificate, and whose clients we believe.</param>
-    /// <param name="certificate">The client's, verified; null where none was asked for.</param>
-    /// <exception cref="HandshakeException">no TLS came, or no client that we believe.</exception>
+    /// <param name="certificate">The verified client certificate, or null if none was required.</param>
+    /// <exception cref="HandshakeException">TLS failed, or the client is not trusted.</exception>
     public static SslStream Authenticate(Stream transport, NbdServerTls tls, out X509Certificate2? certificate)
     {
         X509Certificate2Collection? authorities = tls.ClientAuthorities?.Invoke();
@@ -27,7 +25,7 @@ internal static class TlsUpgrade
             AllowRenegotiation = false,
             CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
             RemoteCertificateValidationCallback = (_, presented, sent, _) =>
-                authorities is null || (refusal = Distrust(presented, authorities, sent?.ChainPolicy.ExtraStore)) is null,
+                authorities is null || (refusal = ValidateClient(presented, authorities, sent?.ChainPolicy.ExtraStore)) is null,
         };
         SslStream stream = new(transport, leaveInnerStreamOpen: true);
         try
@@ -44,13 +42,13 @@ internal static class TlsUpgrade
         return stream;
     }
 
-    /// <summary>Why the certificate is not believed; null where it is.</summary>
-    private static string? Distrust(
-        X509Certificate? presented, X509Certificate2Collection authorities, X509Certificate2Collection? sentAlong)
+    /// <summary>Returns the reason for rejecting the certificate, or null.</summary>
+    private static string? ValidateClient(
+        X509Certificate? presented, X509Certificate2Collection authorities, X509Certificate2Collection? intermediates)
     {
         if (presented is not X509Certificate2 certificate)
         {
-            return "the client showed no certificate";
+            return "the client sent no certificate";
         }
 
         using X509Chain chain = new();
@@ -58,10 +56,11 @@ internal static class TlsUpgrade
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
         chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
         chain.ChainPolicy.DisableCertificateDownloads = true;
-        chain.ChainPolicy.ExtraStore.AddRange(sentAlong ?? []);
+        chain.ChainPolicy.ExtraStore.AddRange(intermediates ?? []);
         chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ClientAuthentication));
         return chain.Build(certificate)
             ? null
-            : $"{certificate.Subject}, issued by {certificate.Issuer}: {string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation.Trim()))}";
+            : $"{certificate.Subject}, issued by {certificate.Issuer}: "
+                + string.Join(", ", chain.ChainStatus.Select(status => status.StatusInformation.Trim()));
     }
 }

@@ -1,18 +1,18 @@
 namespace Colo.Nbd.Server;
 
 /// <summary>
-/// Bounds the connections that use exports, of several servers together: each takes up to two threads, and a process may have only so many. Each export
-/// can always have <see cref="Guaranteed"/>: if all places are taken, the export with the most connections gives one up. Nobody else loses one. Any thread.
+/// Limits the established connections of several servers, because each needs up to two threads. At the limit, an export with fewer than
+/// <see cref="Guaranteed"/> connections evicts one of the export that has the most. Thread-safe.
 /// </summary>
-/// <param name="most">At a time. At least <see cref="Guaranteed"/> for each export.</param>
-public sealed class ConnectionLimit(int most)
+/// <param name="maxCount">Must be at least <see cref="Guaranteed"/> times the number of exports.</param>
+public sealed class ConnectionLimit(int maxCount)
 {
-    /// <summary>One to work with, and one to connect again before the former is seen dead.</summary>
+    /// <summary>One connection for I/O, and one for reconnecting before the server detects that the first is dead.</summary>
     private const int Guaranteed = 2;
 
     private readonly Lock gate = new();
 
-    /// <summary>Also those that were ended and still wait for their device.</summary>
+    /// <summary>Includes closed connections that still wait for their device.</summary>
     private readonly Dictionary<NbdConnection, NbdExport> entered = [];
 
     internal bool TryEnter(NbdConnection connection, NbdExport export)
@@ -20,10 +20,12 @@ public sealed class ConnectionLimit(int most)
         NbdConnection? replaced = null;
         lock (gate)
         {
-            if (entered.Count >= most)
+            if (entered.Count >= maxCount)
             {
-                IGrouping<NbdExport, NbdConnection>? largest = entered.Where(e => !e.Key.IsAborted).GroupBy(e => e.Value, e => e.Key).MaxBy(g => g.Count());
-                if (largest is null || largest.Count() <= Guaranteed || entered.Values.Count(e => e == export) >= Guaranteed || entered.Count >= 2 * most)
+                IGrouping<NbdExport, NbdConnection>? largest =
+                    entered.Where(e => !e.Key.IsAborted).GroupBy(e => e.Value, e => e.Key).MaxBy(g => g.Count());
+                if (largest is null || largest.Count() <= Guaranteed || entered.Values.Count(e => e == export) >= Guaranteed
+                    || entered.Count >= 2 * maxCount)
                 {
                     return false;
                 }

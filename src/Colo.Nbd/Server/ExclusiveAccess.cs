@@ -3,15 +3,16 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Server;
 
 /// <summary>
-/// Lets only the newest connection use a device. A connection that takes over first cuts the ones before it and waits until the device has
-/// answered their last request. The kernel may deliver data of an abandoned connection minutes later; after a takeover none of it has an effect.
+/// Lets only the newest connection use a device. A connection that takes over first closes the older ones and waits until the device has
+/// completed their last request. The kernel may deliver data of an abandoned connection minutes later; after a takeover none of it has an
+/// effect.
 /// </summary>
 /// <remarks>Shared by all exports of one device (<see cref="NbdExport.Access"/>).</remarks>
 public sealed class ExclusiveAccess
 {
     private readonly List<NbdConnection> connections = [];
 
-    /// <summary>Called on the connection's own thread, before its client is told that it may send requests.</summary>
+    /// <summary>Runs on the connection's thread, before the last reply of the handshake.</summary>
     internal void Enter(NbdConnection connection, bool takesOver, ConnectionThreads threads)
     {
         lock (connections)
@@ -23,7 +24,7 @@ public sealed class ExclusiveAccess
                 one.Abort();
             }
 
-            // One that was waiting here itself has nothing to wait for any more.
+            // Wake the aborted connections that are waiting here.
             threads.PulseAll(connections);
             while (!connection.IsAborted && former.Any(connections.Contains))
             {
@@ -32,7 +33,7 @@ public sealed class ExclusiveAccess
         }
     }
 
-    /// <summary>The device has answered every request of this connection.</summary>
+    /// <summary>Call after the device has completed all requests of the connection.</summary>
     internal void Leave(NbdConnection connection, ConnectionThreads threads)
     {
         lock (connections)

@@ -1,37 +1,33 @@
 namespace Colo.Nbd.Server;
 
 /// <summary>
-/// Connections that are in their handshake, perhaps of several servers. Their peers have proved nothing yet, and each takes a thread. So a new connection is
-/// never refused for their sake: it replaces the oldest of them. Otherwise silent connections would keep out a peer with a certificate that has the same
-/// address. Any thread.
+/// Limits the unfinished handshakes of several servers, because each needs a thread. At the limit, a new connection replaces the oldest
+/// one. Rejecting it instead would let idle, unauthenticated connections lock out a legitimate peer. Thread-safe.
 /// </summary>
-/// <param name="most">In all; far more than are in a handshake of milliseconds at the same time.</param>
-public sealed class HandshakeLimit(int most = 256)
+/// <param name="maxCount">Total limit. A handshake takes milliseconds, so normal use stays far below it.</param>
+public sealed class HandshakeLimit(int maxCount = 256)
 {
     private readonly Lock gate = new();
 
     /// <summary>The oldest first.</summary>
-    private readonly List<Place> places = [];
+    private readonly List<Handshake> handshakes = [];
 
-    private sealed record Place(object Origin, Action Abort);
+    private sealed record Handshake(object Origin, Action Abort);
 
-    /// <param name="server">To which the connection belongs.</param>
-    /// <param name="origin">The address of the peer; the server, if it listens on a unix socket.</param>
-    /// <param name="mostOfOrigin">It may have so many.</param>
-    /// <param name="abort">Ends this connection if another one takes its place.</param>
-    /// <param name="hasReplaced">It replaced another one.</param>
-    /// <returns>Call it when the handshake is over, however it ended.</returns>
-    internal Action Enter(object origin, int mostOfOrigin, Action abort, out bool hasReplaced)
+    /// <param name="origin">The client's IP address, or the server if it listens on a unix socket.</param>
+    /// <param name="abort">Closes this connection if a newer one replaces it.</param>
+    /// <returns>An action to call when the handshake ends, successfully or not.</returns>
+    internal Action Enter(object origin, int maxPerOrigin, Action abort, out bool hasReplaced)
     {
-        Place entered = new(origin, abort);
-        Place? replaced;
+        Handshake entered = new(origin, abort);
+        Handshake? replaced;
         lock (gate)
         {
-            replaced = places.Count(p => p.Origin.Equals(origin)) >= mostOfOrigin ? places.Find(p => p.Origin.Equals(origin))
-                : places.Count >= most ? OldestOfLargest(places)
+            replaced = handshakes.Count(p => p.Origin.Equals(origin)) >= maxPerOrigin ? handshakes.Find(p => p.Origin.Equals(origin))
+                : handshakes.Count >= maxCount ? OldestOfLargest(handshakes)
                 : null;
-            places.Add(entered);
-            places.Remove(replaced!);
+            handshakes.Add(entered);
+            handshakes.Remove(replaced!);
         }
 
         replaced?.Abort();
@@ -39,13 +35,13 @@ public sealed class HandshakeLimit(int most = 256)
         return () => Leave(entered);
     }
 
-    private static Place? OldestOfLargest(IEnumerable<Place> of) => of.GroupBy(p => p.Origin).MaxBy(g => g.Count())?.First();
+    private static Handshake? OldestOfLargest(IEnumerable<Handshake> of) => of.GroupBy(p => p.Origin).MaxBy(g => g.Count())?.First();
 
-    private void Leave(Place place)
+    private void Leave(Handshake handshake)
     {
         lock (gate)
         {
-            places.Remove(place);
+            handshakes.Remove(handshake);
         }
     }
 }

@@ -3,20 +3,18 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>Says which exports there are, and to whom. Asked in every handshake, on the thread of the connection that asks.</summary>
-/// <remarks>A look-up only: it must not open or change anything, since INFO, GO and the meta context options each ask once.</remarks>
+/// <summary>Looks up exports during the handshake, on the connection's thread.</summary>
+/// <remarks>A lookup must have no side effects, because one handshake makes several.</remarks>
 public interface INbdExportProvider
 {
-    /// <summary>The answer to NBD_OPT_LIST: only what this peer may know of.</summary>
+    /// <summary>Lists the exports that this peer may see.</summary>
     ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken);
 
-    /// <param name="name">As the client spelled it; empty asks for the default export.</param>
-    /// <param name="peer">Who asks, with its verified certificate where TLS is on.</param>
-    /// <param name="cancellationToken">Ends with the handshake's time limit, or with the server.</param>
+    /// <summary>An empty name selects the default export.</summary>
     ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken);
 }
 
-/// <summary>An export, or the refusal that the client gets to read (NBD_REP_ERR_* with a message).</summary>
+/// <summary>An export, or an NBD_REP_ERR_* with a message for the client.</summary>
 public sealed class NbdExportAnswer
 {
     private NbdExportAnswer(NbdExport? export, NbdOptionReply refusal, string message)
@@ -26,24 +24,22 @@ public sealed class NbdExportAnswer
         Message = message;
     }
 
-    /// <summary>Null where refused.</summary>
     public NbdExport? Export { get; }
 
     internal NbdOptionReply Refusal { get; }
 
-    /// <summary>For a person: why it was refused.</summary>
     public string Message { get; }
 
     public static NbdExportAnswer Serve(NbdExport export) => new(export, NbdOptionReply.Ack, string.Empty);
 
-    /// <summary>No such export (ERR_UNKNOWN): a client may try again when it has been created.</summary>
+    /// <summary>The export does not exist. The client may retry later.</summary>
     public static NbdExportAnswer Unknown(string message) => new(null, NbdOptionReply.ErrorUnknown, message);
 
-    /// <summary>It exists, but not for this peer or not now (ERR_POLICY): an older term, a secondary, a foreign certificate.</summary>
+    /// <summary>The peer may not use the export, for example because of an older term or a wrong certificate.</summary>
     public static NbdExportAnswer RefusedByPolicy(string message) => new(null, NbdOptionReply.ErrorPolicy, message);
 }
 
-/// <summary>The plain provider: a table of exports that anyone who may connect may use. The empty name finds the only one.</summary>
+/// <summary>A provider without access control. If it has only one export, that is the default export.</summary>
 public sealed class NbdExportTable : INbdExportProvider
 {
     private readonly ConcurrentDictionary<string, NbdExport> exports = new(StringComparer.Ordinal);
@@ -56,7 +52,6 @@ public sealed class NbdExportTable : INbdExportProvider
         }
     }
 
-    /// <exception cref="ArgumentException">the name is taken.</exception>
     public void Add(NbdExport export)
     {
         if (!exports.TryAdd(export.Name, export))
@@ -65,7 +60,7 @@ public sealed class NbdExportTable : INbdExportProvider
         }
     }
 
-    /// <summary>Takes it off the table; its connections live on until <see cref="NbdExport.CloseAsync"/>.</summary>
+    /// <summary>Existing connections stay open until <see cref="NbdExport.CloseAsync"/>.</summary>
     public bool Remove(NbdExport export) => exports.TryRemove(KeyValuePair.Create(export.Name, export));
 
     public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>

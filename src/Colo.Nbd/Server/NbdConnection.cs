@@ -7,13 +7,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>
-/// One client from accept to close, on a thread of its own: handshake, then the transmission loop. A fault of this client, or of
-/// ours while serving it, ends this connection and nothing else.
-/// </summary>
+/// <summary>Runs the handshake and the transmission loop of one client on a dedicated thread. An error ends only this connection.</summary>
 internal sealed class NbdConnection
 {
-    /// <summary>For the last replies of a connection that has ended; a client that does not read them by then never will.</summary>
+    /// <summary>Time that a client gets to read its last replies.</summary>
     private static readonly TimeSpan LingerLimit = TimeSpan.FromSeconds(10);
 
     private static long lastId;
@@ -32,7 +29,7 @@ internal sealed class NbdConnection
     private volatile ReplyQueue? replies;
     private volatile bool handshakeTimedOut;
     private volatile bool draining;
-    private volatile bool clientHasLeft;
+    private volatile bool clientDisconnected;
 
     public NbdConnection(
         NbdServerOptions options,
@@ -63,19 +60,19 @@ internal sealed class NbdConnection
 
     public NbdPeer Peer { get; private set; }
 
-    /// <summary>Set when it enters an export.</summary>
+    /// <summary>Set when the connection registers with an export.</summary>
     public NbdConnectionInfo? Info { get; private set; }
 
-    /// <summary>The how manieth connection of its export it is.</summary>
+    /// <summary>Sequence number of this connection within its export.</summary>
     public long Entry { get; set; }
 
-    /// <summary>Requests of this connection may be with the device. Guarded by its export.</summary>
+    /// <summary>The device may be executing requests of this connection. Guarded by the export's lock.</summary>
     public bool HasRequests { get; set; }
 
-    /// <summary>On whose list it is: from just before GO is answered until the end.</summary>
+    /// <summary>Set just before the reply to NBD_OPT_GO.</summary>
     public NbdExport? Export { get; private set; }
 
-    /// <summary>Ends when the thread has ended: no request of this connection is with the device any more. Never faults.</summary>
+    /// <summary>Completes when the thread has ended and the device has completed all requests. Never faults.</summary>
     public Task Finished => finished.Task;
 
     public bool IsAborted => aborting.IsCancellationRequested;
@@ -88,17 +85,17 @@ internal sealed class NbdConnection
         }
         catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
         {
-            // The process may have no more threads.
+            // The process has reached its thread limit.
             NbdServerLog.ConnectionFault(logger, Id, Peer, e);
             leaveHandshake();
             End();
         }
     }
 
-    /// <summary>Ends the connection now; what the device still works on is waited for by the thread, not by the caller.</summary>
+    /// <summary>Closes the connection without waiting for pending requests.</summary>
     public void Abort()
     {
-        // First the transport: what the device answers to an aborted request is not for the client, which may connect again and repeat it.
+        // Close the transport first. The client must not see the error of an aborted request, because it may reconnect and retry.
         if (transport is IAbortable abortable)
         {
             abortable.Abort();
@@ -113,36 +110,39 @@ internal sealed class NbdConnection
     }
 
     /// <summary>
-    /// True if no further request of this connection begins. Its thread learns that the client is gone when it has read all that the client
-    /// had sent, which may take long if the device is slow; here it is known at once.
+    /// Aborts and returns true if the client has disconnected. The connection's thread would notice that only after reading all buffered
+    /// requests.
     /// </summary>
     public bool EndIfClientIsGone()
     {
-        if (!clientHasLeft && transport is IAbortable { IsPeerGone: true })
+        if (!clientDisconnected && transport is IAbortable { IsPeerGone: true })
         {
-            clientHasLeft = true;
+            clientDisconnected = true;
             Abort();
         }
 
-        return clientHasLeft;
+        return clientDisconnected;
     }
 
-    /// <summary>Called by a later connection before its first request. Returns when this client is known to live, or to be gone, or has no request with the device.</summary>
-    public void Settle(long entry)
+    /// <summary>
+    /// A newer connection calls this before its first request. Waits until this client is proven alive, is gone, or has no pending
+    /// request.
+    /// </summary>
+    public void WaitUntilProbedOrIdle(long entry)
     {
-        // One without a session has begun nothing, and is doubted when it does.
-        if (HearsEndLate && Volatile.Read(ref session) is { } current && replies is { } queue)
+        // Without a session, no request has started. The client is probed before its first one.
+        if (DetectsDisconnectLate && Volatile.Read(ref session) is { } current && replies is { } queue)
         {
-            current.Doubt(entry);
-            while (current.MayWorkForTheDead(entry) && !clientHasLeft)
+            current.RequireProbe(entry);
+            while (current.HasUnprobedRequests(entry) && !clientDisconnected)
             {
                 current.WaitUntilPumped();
-                ProveAlive(current, queue, () => !current.HasPending || !current.MayWorkForTheDead(entry));
+                ProbeClient(current, queue, () => !current.HasPending || !current.HasUnprobedRequests(entry));
             }
         }
     }
 
-    /// <summary>No further request is begun; those that were are answered, then the connection closes.</summary>
+    /// <summary>Stops reading requests, replies to the pending ones, and closes.</summary>
     public void BeginDrain()
     {
         draining = true;
@@ -225,7 +225,7 @@ internal sealed class NbdConnection
         return null;
     }
 
-    /// <summary>From here on <see cref="NbdExport.DisconnectAllAsync"/> ends this connection and waits for it.</summary>
+    /// <summary>After this call, <see cref="NbdExport.DisconnectAllAsync"/> closes this connection and waits for it.</summary>
     private EnterResult TryEnter(NbdExport export, NbdPeer peer)
     {
         if (draining || aborting.IsCancellationRequested)
@@ -233,9 +233,9 @@ internal sealed class NbdConnection
             return EnterResult.Closed;
         }
 
-        // Looked at first, so that a connection that is refused costs nobody else one.
-        int most = options.MaxConnectionsPerExport ?? int.MaxValue;
-        if (export.Connections.Count >= most || !options.Connections.TryEnter(this, export))
+        // Check the export's limit first, so that a rejected connection does not evict another one.
+        int maxCount = options.MaxConnectionsPerExport ?? int.MaxValue;
+        if (export.Connections.Count >= maxCount || !options.Connections.TryEnter(this, export))
         {
             return EnterResult.Full;
         }
@@ -243,7 +243,7 @@ internal sealed class NbdConnection
         Peer = peer;
         Info = new NbdConnectionInfo(Id, peer, time.GetUtcNow());
         Export = export;
-        EnterResult result = export.TryAdd(this, most);
+        EnterResult result = export.TryAdd(this, maxCount);
         if (result != EnterResult.Entered)
         {
             Export = null;
@@ -267,10 +267,10 @@ internal sealed class NbdConnection
         negotiated = client is null ? negotiated : negotiated with { Device = client };
         using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, Abort);
         this.replies = replies;
-        TransmissionSession current = new(negotiated, replies, counters, logger, options, HearsEndLate ? Entry : null);
+        TransmissionSession current = new(negotiated, replies, counters, logger, options, DetectsDisconnectLate ? Entry : null);
 
-        // A fence, then the look below: either an Abort or BeginDrain sees the session and closes it, or its sign is seen here. Else
-        // what the client sent early, and the socket still holds, would be served after the cut.
+        // Full fence: either Abort or BeginDrain sees the session, or the check below sees their flag. Otherwise requests that are
+        // buffered in the socket could run after the abort.
         Interlocked.Exchange(ref session, current);
         string reason = "the export was closed";
         try
@@ -283,12 +283,13 @@ internal sealed class NbdConnection
         }
         finally
         {
-            bool isDrained = draining && !clientHasLeft;
-            clientHasLeft = true;
+            bool isDrained = draining && !clientDisconnected;
+            clientDisconnected = true;
             current.Close();
             if (isDrained)
             {
-                // The client still waits for its answers. It loses them when the drain takes too long. Not on the caller's thread, which holds locks.
+                // The client waits for its replies until the drain times out. Use the thread pool, because the caller of Abort holds
+                // locks.
                 aborting.Token.Register(() => ThreadPool.QueueUserWorkItem(_ => client?.End()));
             }
             else
@@ -309,13 +310,13 @@ internal sealed class NbdConnection
         }
     }
 
-    /// <summary>Where a new connection cuts the former ones anyway, none has to be doubted.</summary>
-    private bool HearsEndLate => transport is IAbortable { HearsEndLate: true } && Export is { Access: null };
+    /// <summary>Exclusive exports need no probe, because a new connection closes the older ones.</summary>
+    private bool DetectsDisconnectLate => transport is IAbortable { DetectsDisconnectLate: true } && Export is { Access: null };
 
-    /// <summary>Asks the client's machine whether the client lives. If it does not, none of its requests may begin any more.</summary>
-    private void ProveAlive(TransmissionSession session, ReplyQueue replies, Func<bool> isMoot, bool isOwner = false)
+    /// <summary>Sends data and waits for its TCP acknowledgement. Aborts the connection if the client is dead.</summary>
+    private void ProbeClient(TransmissionSession session, ReplyQueue replies, Func<bool> isObsolete, bool isOwner = false)
     {
-        if (!session.TryBeginAsking(isMoot, takesTurn: isOwner))
+        if (!session.TryBeginProbe(isObsolete, takesTurn: isOwner))
         {
             return;
         }
@@ -324,31 +325,31 @@ internal sealed class NbdConnection
         bool? lives = null;
         try
         {
-            bool hasAsked;
+            bool probeSent;
             do
             {
                 entries = Export!.Entries;
-                hasAsked = replies.TrySendSomething();
+                probeSent = replies.TrySendProbe();
             }
-            while (!hasAsked && session.WaitForAnswer());
+            while (!probeSent && session.WaitUntilCanProbe());
 
-            lives = hasAsked ? ((IAbortable)transport).WaitUntilTaken(isMoot) : isMoot() ? null : false;
+            lives = probeSent ? ((IAbortable)transport).WaitUntilAcknowledged(isObsolete) : isObsolete() ? null : false;
         }
         finally
         {
-            session.EndAsking(lives == true ? entries : null);
+            session.EndProbe(lives == true ? entries : null);
         }
 
         if (lives == false)
         {
-            clientHasLeft = true;
+            clientDisconnected = true;
             Abort();
         }
     }
 
     private string Loop(Stream stream, TransmissionSession session, ReplyQueue replies)
     {
-        const string ClientClosed = "the client closed it";
+        const string ClientClosed = "the client disconnected";
         bool hasBegun = false;
         try
         {
@@ -371,11 +372,11 @@ internal sealed class NbdConnection
                         hasBegun = true;
                         session.Received(received);
                         break;
-                    case PumpResult.Doubted:
-                        ProveAlive(session, replies, () => IsAborted || !session.IsDoubted, isOwner: true);
-                        if (clientHasLeft)
+                    case PumpResult.NeedProbe:
+                        ProbeClient(session, replies, () => IsAborted || !session.NeedsProbe, isOwner: true);
+                        if (clientDisconnected)
                         {
-                            return "its client was gone when another connection came";
+                            return "the client failed the liveness probe after another client connected";
                         }
 
                         break;
@@ -388,7 +389,7 @@ internal sealed class NbdConnection
 
                         break;
                     default:
-                        return "the client disconnected, or we closed it";
+                        return "the client sent NBD_CMD_DISC, or the server closed the connection";
                 }
             }
         }

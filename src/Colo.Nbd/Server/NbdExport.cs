@@ -5,10 +5,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>
-/// A device under a name, and the connections that use it. Does not own the device: whoever made both closes the export first, so
-/// that no request is in flight when the device is disposed.
-/// </summary>
+/// <summary>A named device and its connections. The export does not own the device. Close the export before disposing the device.</summary>
 public sealed class NbdExport
 {
     private readonly Dictionary<long, NbdConnection> connections = [];
@@ -19,8 +16,7 @@ public sealed class NbdExport
 
     private bool closed;
 
-    /// <param name="name">At most 4096 bytes of UTF-8, no NUL.</param>
-    /// <param name="device">Serves every request of every connection.</param>
+    /// <param name="name">At most 4096 bytes of UTF-8, without NUL.</param>
     public NbdExport(string name, IBlockDevice device)
     {
         if (name.Contains('\0', StringComparison.Ordinal) || Encoding.UTF8.GetByteCount(name) > NbdLimits.MaxStringBytes)
@@ -36,25 +32,24 @@ public sealed class NbdExport
 
     public IBlockDevice Device { get; }
 
-    /// <summary>For a person; shown by LIST and INFO.</summary>
     public string? Description { get; init; }
 
-    /// <summary>Refuses writes (EPERM) even where the device could take them.</summary>
+    /// <summary>Rejects writes with EPERM, even if the device is writable.</summary>
     public bool IsReadOnly { get; init; }
 
     /// <summary>
-    /// Where set, the meta context colo:checkpoint is offered: called with the number of the epoch that ends, after every earlier
-    /// request of the connection has been answered and before any later one begins.
+    /// Enables colo:checkpoint. Receives the epoch that ends. Runs after all earlier requests of the connection have completed, and
+    /// before any later one starts.
     /// </summary>
     public Func<long, ValueTask<BlockStatus>>? Checkpoint { get; init; }
 
     /// <summary>If set, a new connection replaces the ones before it. Exports of the same device share one.</summary>
     public ExclusiveAccess? Access { get; init; }
 
-    /// <summary>False: a connection to this export is cut by a takeover, but does not take over itself.</summary>
+    /// <summary>If false, a connection to this export can be replaced, but does not replace others.</summary>
     public bool TakesOver { get; init; } = true;
 
-    /// <summary>Called when a connection enters, just before its client is told; on that connection's thread. Must not throw.</summary>
+    /// <summary>Called on the connection's thread, before the last reply of the handshake. Must not throw.</summary>
     public Action<NbdConnectionInfo>? Connected { get; init; }
 
     /// <summary>Called when a connection has ended and its last request has been answered. Must not throw.</summary>
@@ -62,7 +57,7 @@ public sealed class NbdExport
 
     public NbdExportMetrics Metrics { get; } = new();
 
-    /// <summary>The connections at this moment: in transmission, or about to be told that they are.</summary>
+    /// <summary>Includes connections that are about to finish their handshake.</summary>
     public IReadOnlyList<NbdConnectionInfo> Connections
     {
         get
@@ -75,8 +70,8 @@ public sealed class NbdExport
     }
 
     /// <summary>
-    /// Cuts every connection that uses this export now; ends when the last of their requests has been answered by the device. New
-    /// connections may come at once, one whose client has only asked for the export among them. Never await it from within a request of this export: it would wait for itself.
+    /// Closes all current connections and waits for their pending requests. New connections are still accepted. Awaiting this inside a
+    /// request of this export deadlocks.
     /// </summary>
     public Task DisconnectAllAsync()
     {
@@ -93,8 +88,9 @@ public sealed class NbdExport
         return Task.WhenAll(ends);
     }
 
-    /// <summary>As <see cref="DisconnectAllAsync"/>, and no connection may use this export any more (ERR_SHUTDOWN): when it has ended, no
-    /// connection is left, wherever its handshake was, and none can come.</summary>
+    /// <summary>
+    /// Like <see cref="DisconnectAllAsync"/>, but also rejects new connections and unfinished handshakes with ERR_SHUTDOWN.
+    /// </summary>
     public Task CloseAsync()
     {
         lock (connections)
@@ -105,7 +101,7 @@ public sealed class NbdExport
         return DisconnectAllAsync();
     }
 
-    /// <summary>Connections that have entered so far.</summary>
+    /// <summary>Total number of connections so far.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
     internal bool IsClosed
@@ -119,7 +115,7 @@ public sealed class NbdExport
         }
     }
 
-    internal EnterResult TryAdd(NbdConnection connection, int most)
+    internal EnterResult TryAdd(NbdConnection connection, int maxCount)
     {
         lock (connections)
         {
@@ -128,7 +124,7 @@ public sealed class NbdExport
                 return EnterResult.Closed;
             }
 
-            if (connections.Count >= most)
+            if (connections.Count >= maxCount)
             {
                 return EnterResult.Full;
             }
@@ -143,10 +139,10 @@ public sealed class NbdExport
     }
 
     /// <summary>
-    /// Called before the first request of a connection. Returns when the device has answered every request of the former connections whose clients
-    /// are gone or may be: what a killed guest had sent must not overwrite the work of the next one.
+    /// Called before the first request of a connection. Waits for the pending requests of clients that are or may be dead, so that a
+    /// killed guest cannot overwrite the data of its successor.
     /// </summary>
-    /// <returns>False if the connection's own client is gone by then: none of its requests may begin.</returns>
+    /// <returns>False if this connection's own client has disconnected. Its requests must not start then.</returns>
     internal bool TryBeginRequests(NbdConnection connection, TransmissionSession session, ConnectionThreads threads)
     {
         NbdConnection[] former;
@@ -154,12 +150,12 @@ public sealed class NbdExport
         {
             latestInUse = Math.Max(latestInUse, connection.Entry);
             former = [.. connections.Values.Where(other => other.Entry < connection.Entry)];
-            session.Doubt(latestInUse);
+            session.RequireProbe(latestInUse);
         }
 
         foreach (NbdConnection other in former)
         {
-            other.Settle(connection.Entry);
+            other.WaitUntilProbedOrIdle(connection.Entry);
         }
 
         lock (connections)
@@ -174,7 +170,7 @@ public sealed class NbdExport
         }
     }
 
-    /// <summary>The device has answered the last request of the connection.</summary>
+    /// <summary>Call after the device has completed the last request of the connection.</summary>
     internal void EndRequests(NbdConnection connection, ConnectionThreads threads)
     {
         lock (connections)
@@ -200,14 +196,13 @@ public sealed class NbdExport
     }
 }
 
-/// <summary>Whether a connection got onto an export's list.</summary>
 internal enum EnterResult
 {
     Entered,
 
-    /// <summary>The export, or the server, takes none any more.</summary>
+    /// <summary>The export or the server is shutting down.</summary>
     Closed,
 
-    /// <summary>As many connections use it as may.</summary>
+    /// <summary>A connection limit is reached.</summary>
     Full,
 }

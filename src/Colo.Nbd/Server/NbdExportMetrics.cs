@@ -3,7 +3,6 @@ using Colo.Blocks;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>The kinds of requests that are counted.</summary>
 public enum NbdOperation
 {
     Read,
@@ -16,17 +15,14 @@ public enum NbdOperation
     Checkpoint,
 }
 
-/// <summary>What one kind of request has cost so far.</summary>
-/// <param name="Requests">Answered, errors included.</param>
-/// <param name="Bytes">Effect length of those answered Ok.</param>
-/// <param name="Errors">Answered with an error.</param>
-/// <param name="TotalTime">From the start of the device's work to its answer, summed.</param>
-/// <param name="LatencyBuckets">Requests by time taken; bounds in <see cref="LatencyBuckets.UpperBounds"/>, the last is open.</param>
+/// <summary>Totals for one kind of request.</summary>
+/// <param name="Requests">Includes failed requests.</param>
+/// <param name="Bytes">Counts only successful requests.</param>
+/// <param name="TotalTime">Time spent in the device.</param>
+/// <param name="LatencyBuckets">Histogram with the bounds <see cref="LatencyBuckets.UpperBounds"/>.</param>
 public sealed record NbdOperationSnapshot(long Requests, long Bytes, long Errors, TimeSpan TotalTime, IReadOnlyList<long> LatencyBuckets);
 
-/// <summary>
-/// Counters of one export. Each connection counts for itself (nothing is shared between cores on the hot path); reading sums up.
-/// </summary>
+/// <summary>Each connection has its own counters, to avoid contention on the hot path. A snapshot adds them up.</summary>
 public sealed class NbdExportMetrics
 {
     private readonly Lock gate = new();
@@ -71,14 +67,14 @@ public sealed class NbdExportMetrics
     }
 }
 
-/// <summary>One connection's share of the counters. Its own thread and those that complete its requests count here.</summary>
+/// <summary>The counters of one connection. Thread-safe.</summary>
 internal sealed class NbdSessionCounters
 {
     private const int Buckets = LatencyBuckets.Count;
     private const int Errors = Buckets;
     private const int Bytes = Buckets + 1;
     private const int Ticks = Buckets + 2;
-    private const int Stride = 32; // four cache lines an operation
+    private const int Stride = 32; // four cache lines per operation
     private static readonly double MicrosecondsPerTick = 1e6 / Stopwatch.Frequency;
 
     private readonly long[] cells = new long[Stride * (1 + (int)NbdOperation.Checkpoint)];

@@ -3,20 +3,17 @@ using System.Net.Sockets;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>Where a server listens.</summary>
 public abstract record NbdListener
 {
     private NbdListener()
     {
     }
 
-    /// <summary>A unix socket. A file left over from a process that died is replaced; a live one is not.</summary>
+    /// <summary>A unix socket. The server replaces a stale socket file, but not one that is in use.</summary>
     /// <param name="Path">At most 107 bytes (sockaddr_un).</param>
-    /// <param name="Mode">Who may connect.</param>
     public sealed record Unix(string Path, UnixFileMode Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite) : NbdListener
     {
-        /// <summary>Called with the path when the file is there and nobody can connect yet, to change whose it is. An
-        /// <see cref="IOException"/> of it is the listener's.</summary>
+        /// <summary>Called between bind and listen, to change the file's owner. An <see cref="IOException"/> fails the start.</summary>
         public Action<string>? Bound { get; init; }
     }
 
@@ -24,7 +21,6 @@ public abstract record NbdListener
     public sealed record Tcp(IPEndPoint EndPoint) : NbdListener;
 }
 
-/// <summary>Turns a <see cref="NbdListener"/> into listening sockets.</summary>
 internal static class ListenerSockets
 {
     /// <summary>SOL_SOCKET and SO_REUSEADDR, as Linux numbers them.</summary>
@@ -47,7 +43,7 @@ internal static class ListenerSockets
             socket.Bind(new UnixDomainSocketEndPoint(unix.Path));
             if (!OperatingSystem.IsWindows())
             {
-                File.SetUnixFileMode(unix.Path, unix.Mode); // before listen: until then nobody can connect
+                File.SetUnixFileMode(unix.Path, unix.Mode); // clients cannot connect before Listen
             }
 
             unix.Bound?.Invoke(unix.Path);
@@ -62,7 +58,7 @@ internal static class ListenerSockets
         }
     }
 
-    /// <summary>A socket file that nobody listens on is what a killed process leaves behind.</summary>
+    /// <summary>Deletes the socket file of a killed process.</summary>
     private static void RemoveStale(string path)
     {
         if (!File.Exists(path))
@@ -82,10 +78,10 @@ internal static class ListenerSockets
         }
         catch (SocketException e)
         {
-            throw new IOException($"cannot listen on {path}: it exists and is no unix socket of ours ({e.Message})", e);
+            throw new IOException($"cannot listen on {path}: the path exists and is not a stale unix socket ({e.Message})", e);
         }
 
-        throw new IOException($"cannot listen on {path}: another process serves there");
+        throw new IOException($"cannot listen on {path}: another process is listening on it");
     }
 
     private static Socket OpenTcp(IPEndPoint endPoint)
@@ -93,7 +89,7 @@ internal static class ListenerSockets
         Socket socket = new(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            // Raw: SocketOptionName.ReuseAddress sets SO_REUSEPORT as well, and two agents could then share one port.
+            // SocketOptionName.ReuseAddress would also set SO_REUSEPORT, and two agents could then share one port.
             socket.SetRawSocketOption(SolSocket, SoReuseAddress, BitConverter.GetBytes(1));
             socket.Bind(endPoint);
             socket.Listen();

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Colo.Nbd.Server;
 
 /// <summary>
-/// A fixed newstyle NBD server. Owns its listening sockets and connections, not the exports and their devices: stop the server (or
-/// close the export) before disposing a device. One dedicated thread a connection; see Transmission/ for what it does.
+/// A fixed newstyle NBD server with one thread per connection. It does not own the exports or their devices. Stop the server or close the
+/// export before disposing a device.
 /// </summary>
 public sealed class NbdServer : IAsyncDisposable
 {
@@ -26,7 +26,6 @@ public sealed class NbdServer : IAsyncDisposable
     private readonly CancellationTokenSource stopping = new();
     private bool started;
 
-    /// <exception cref="ArgumentException">an option is out of its range; the message names it.</exception>
     public NbdServer(
         NbdServerOptions options, INbdExportProvider exports, ILogger<NbdServer>? logger = null, TimeProvider? time = null)
     {
@@ -38,20 +37,20 @@ public sealed class NbdServer : IAsyncDisposable
         log = new(this.logger, options, this.time);
     }
 
-    /// <summary>Where it listens, in the order of the options (an activated listener may be several).</summary>
+    /// <summary>The bound addresses, in the order of <see cref="NbdServerOptions.Listeners"/>.</summary>
     public IReadOnlyList<EndPoint> Endpoints => listeners.Select(socket => socket.LocalEndPoint!).ToList();
 
-    /// <summary>Connections at this moment, those still in the handshake included.</summary>
+    /// <summary>Includes unfinished handshakes.</summary>
     public int ConnectionCount => connections.Count;
 
-    /// <summary>Binds every listener, then accepts. Where one cannot be bound none is.</summary>
-    /// <exception cref="IOException">an address is taken or not permitted.</exception>
+    /// <summary>Binds all listeners or none, then accepts connections.</summary>
+    /// <exception cref="IOException">An address is in use or not permitted.</exception>
     public Task StartAsync(CancellationToken cancellationToken = default)
     {
         cancellationToken.ThrowIfCancellationRequested();
         if (started)
         {
-            throw new InvalidOperationException("the server was started before");
+            throw new InvalidOperationException("the server is already started");
         }
 
         started = true;
@@ -79,15 +78,12 @@ public sealed class NbdServer : IAsyncDisposable
         return Task.CompletedTask;
     }
 
-    /// <summary>
-    /// Serves a connection that came by another way (a test's pipe, a passed socket's stream); ends when it has ended. The stream is
-    /// disposed at the end. Where the server is full or stopped it is closed at once.
-    /// </summary>
+    /// <summary>Serves an existing stream until it ends, then disposes it. The simulator connects this way.</summary>
     public Task Serve(Stream stream, NbdPeer peer) => Begin(stream, peer, null);
 
     /// <summary>
-    /// Stops accepting, lets every request that was received be answered, flushes, closes. Clients see the connection end, not an
-    /// error, so that those who can reconnect do. What is not drained in time is cut.
+    /// Stops accepting, drains the connections and flushes the devices. Clients see a disconnect instead of an I/O error, so they can
+    /// reconnect. Connections that exceed the timeout are aborted.
     /// </summary>
     public async Task StopAsync(TimeSpan drainTimeout, CancellationToken cancellationToken = default)
     {
@@ -118,7 +114,7 @@ public sealed class NbdServer : IAsyncDisposable
             }
         }
 
-        // Asked only now: a connection may have entered its export while it was being told to drain.
+        // Collect the exports only now, because a handshake may have finished during BeginDrain.
         foreach (NbdExport export in stopped.Select(connection => connection.Export).OfType<NbdExport>().Distinct())
         {
             if (!export.IsReadOnly && !export.Device.Capabilities.IsReadOnly)
@@ -128,7 +124,7 @@ public sealed class NbdServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Stops without patience for what is in flight.</summary>
+    /// <summary>Stops with a drain timeout of one second.</summary>
     public async ValueTask DisposeAsync()
     {
         if (!stopping.IsCancellationRequested)
@@ -139,10 +135,7 @@ public sealed class NbdServer : IAsyncDisposable
         stopping.Dispose();
     }
 
-    /// <summary>
-    /// On a thread of its own, so that a busy thread pool cannot keep clients waiting. It looks up now and then to see whether to
-    /// stop: the usual way to wake it, a shutdown, would also break a passed socket for whoever passed it.
-    /// </summary>
+    /// <summary>Runs on a dedicated thread, so that a busy thread pool cannot delay clients.</summary>
     private void AcceptConnections(Socket listener)
     {
         listener.Blocking = false;
@@ -157,12 +150,12 @@ public sealed class NbdServer : IAsyncDisposable
             }
             catch (SocketException e) when (e.SocketErrorCode == SocketError.WouldBlock)
             {
-                // That client has left again.
+                // The client disconnected before the accept.
             }
             catch (SocketException e)
             {
                 NbdServerLog.AcceptFailed(logger, e);
-                stopping.Token.WaitHandle.WaitOne(AcceptRetryDelay); // out of descriptors: some will be closed
+                stopping.Token.WaitHandle.WaitOne(AcceptRetryDelay); // probably out of descriptors
             }
         }
     }
@@ -173,7 +166,7 @@ public sealed class NbdServer : IAsyncDisposable
         {
             IPEndPoint? from = accepted.RemoteEndPoint as IPEndPoint;
             NbdPeer peer = new(from?.ToString() ?? "unix");
-            _ = Begin(new PollingSocketStream(accepted, options.BusyPoll, options.SendStall, options.PeerSilence), peer, from?.Address); // owned by the table until it has ended
+            _ = Begin(new PollingSocketStream(accepted, options.BusyPoll, options.SendStall, options.PeerSilence), peer, from?.Address);
         }
         catch (SocketException e)
         {
@@ -203,7 +196,7 @@ public sealed class NbdServer : IAsyncDisposable
         connections[connection.Id] = connection;
         if (stopping.IsCancellationRequested)
         {
-            connection.Abort(); // before it starts: StopAsync may have looked at the table already, and then waits for nothing here
+            connection.Abort(); // StopAsync may have missed this connection
         }
 
         connection.Start();

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>What the NBD server says: event ids 2000 to 2099.</summary>
+/// <summary>Event IDs 2000 to 2099.</summary>
 internal static partial class NbdServerLog
 {
     private const string Suppressed = " ({Unlogged} earlier messages about this address were suppressed)";
@@ -15,19 +15,20 @@ internal static partial class NbdServerLog
     [LoggerMessage(2001, LogLevel.Warning, "NBD server could not accept a connection")]
     public static partial void AcceptFailed(ILogger logger, Exception exception);
 
-    [LoggerMessage(2003, LogLevel.Warning, "NBD server cuts {Count} connections that were not drained within {Limit}")]
+    [LoggerMessage(2003, LogLevel.Warning, "NBD server aborts {Count} connections that did not drain within {Limit}")]
     public static partial void DrainTimedOut(ILogger logger, int count, TimeSpan limit);
 
-    [LoggerMessage(2004, LogLevel.Warning, "NBD connection from {Peer} replaced an unfinished handshake. Limit per address: {Limit}" + Suppressed)]
+    [LoggerMessage(
+        2004, LogLevel.Warning, "NBD connection from {Peer} replaced an unfinished handshake. Limit per address: {Limit}" + Suppressed)]
     public static partial void HandshakeReplaced(ILogger logger, NbdPeer peer, int limit, long unlogged);
 
     [LoggerMessage(2010, LogLevel.Debug, "NBD connection {Id} from {Peer}: {Option} refused with {Reply}: {Reason}")]
     public static partial void OptionRefused(ILogger logger, long id, NbdPeer peer, NbdOption option, NbdOptionReply reply, string reason);
 
-    [LoggerMessage(2011, LogLevel.Information, "NBD connection {Id} from {Peer} closed in the handshake: {Reason}" + Suppressed)]
+    [LoggerMessage(2011, LogLevel.Information, "NBD connection {Id} from {Peer} failed its handshake: {Reason}" + Suppressed)]
     public static partial void HandshakeFailed(ILogger logger, long id, NbdPeer peer, string reason, long unlogged);
 
-    [LoggerMessage(2012, LogLevel.Information, "NBD connection {Id} from {Peer} had {Limit} for the handshake and did not finish it" + Suppressed)]
+    [LoggerMessage(2012, LogLevel.Information, "NBD connection {Id} from {Peer} did not finish its handshake within {Limit}" + Suppressed)]
     public static partial void HandshakeTimedOut(ILogger logger, long id, NbdPeer peer, TimeSpan limit, long unlogged);
 
     [LoggerMessage(2020, LogLevel.Information, "NBD connection {Id} from {Peer} uses export '{Export}' ({Format})" + Suppressed)]
@@ -39,7 +40,7 @@ internal static partial class NbdServerLog
     [LoggerMessage(2022, LogLevel.Error, "Device of export '{Export}' threw on {Command} at {OffsetBytes}; answered EIO")]
     public static partial void DeviceThrew(ILogger logger, string export, NbdCommand command, long offsetBytes, Exception exception);
 
-    [LoggerMessage(2023, LogLevel.Critical, "NBD connection {Id} from {Peer} stopped on a fault of ours")]
+    [LoggerMessage(2023, LogLevel.Critical, "NBD connection {Id} from {Peer} failed with an internal error")]
     public static partial void ConnectionFault(ILogger logger, long id, NbdPeer peer, Exception exception);
 }
 

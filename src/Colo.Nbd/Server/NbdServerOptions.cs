@@ -3,55 +3,51 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>Fixed while the server lives; checked when it is made.</summary>
 public sealed record NbdServerOptions
 {
-    /// <summary>May be empty: then only <see cref="NbdServer.Serve"/> brings connections.</summary>
+    /// <summary>May be empty if all connections come through <see cref="NbdServer.Serve"/>.</summary>
     public IReadOnlyList<NbdListener> Listeners { get; init; } = [];
 
-    /// <summary>Null: no TLS.</summary>
     public NbdServerTls? Tls { get; init; }
 
     public TimeSpan HandshakeTimeout { get; init; } = NbdLimits.HandshakeTimeout;
 
-    /// <summary>Of one IP address, or of a unix socket.</summary>
+    /// <summary>Maximum number of unfinished handshakes per client IP or unix socket.</summary>
     public int MaxHandshakesPerAddress { get; init; } = NbdLimits.MaxHandshakesPerAddress;
 
-    /// <summary>Shared by servers of the same process.</summary>
+    /// <summary>Limits unfinished handshakes. Servers of one process can share it.</summary>
     public HandshakeLimit Handshakes { get; init; } = new();
 
-    /// <summary>Shared by servers of the same process. Null: only the bounds of this server count.</summary>
+    /// <summary>Limits established connections. Servers of one process can share it.</summary>
     public ConnectionLimit Connections { get; init; } = new(NbdLimits.MaxConnections);
 
-    /// <summary>Connections that use one export: one client cannot take the places of the others. Null: only the server's bound.</summary>
+    /// <summary>Prevents the clients of one export from using up <see cref="Connections"/>. Null means no limit.</summary>
     public int? MaxConnectionsPerExport { get; init; }
 
-    /// <summary>A client that takes no byte of its replies for so long is cut.</summary>
+    /// <summary>The server disconnects a client that reads nothing for this long while replies are waiting.</summary>
     public TimeSpan SendStall { get; init; } = NbdLimits.SendStall;
 
     /// <summary>
-    /// The longest wait that a connection polls through instead of sleeping, where its last wait was that short: a wake-up costs more than
-    /// a 4 KiB request. The default covers a replicated write's whole way at depth 1. Zero: always sleep.
+    /// Maximum time to poll for a request before sleeping (see <see cref="AdaptivePoll"/>). The default covers the round trip of a
+    /// replicated write. Zero disables polling.
     /// </summary>
     public TimeSpan BusyPoll { get; init; } = TimeSpan.FromMicroseconds(200);
 
     /// <summary>
-    /// A TCP peer from whose machine nothing was heard for about so long (half a second less to it), not even of its kernel, is gone, and
-    /// its connection with it; 2 s or more. A machine without power closes nothing. Null: as the system has it, which is hours.
+    /// TCP keepalive timeout, at least 2 s. It detects a client that lost power. Null uses the kernel's default of hours.
     /// </summary>
     public TimeSpan? PeerSilence { get; init; }
 
-    /// <summary>Requests of one connection that the device has not answered yet; more wait in the socket.</summary>
+    /// <summary>Maximum number of pending requests per connection. Further requests wait in the socket.</summary>
     public int MaxRequestsInFlight { get; init; } = 256;
 
-    /// <summary>Payload bytes that one connection may hold in memory, requests and replies each.</summary>
+    /// <summary>Maximum payload memory per connection. Applies separately to requests and to replies.</summary>
     public long MaxBytesInFlight { get; init; } = 2L * NbdLimits.MaxPayloadBytes;
 
-    /// <summary>One receive; every whole request in it is served in one batch. A write of 1 MiB fits with its header, so that a stream of them
-    /// stays in one buffer.</summary>
+    /// <summary>The default fits a 1 MiB write with its header, so that sequential writes reuse one buffer.</summary>
     public int ReceiveBufferBytes { get; init; } = (1 << 20) + (64 << 10);
 
-    /// <summary>Of the connections; the accepting ones are always the system's.</summary>
+    /// <summary>Runs the connections. Listeners always use system threads.</summary>
     internal ConnectionThreads Threads { get; init; } = ConnectionThreads.System;
 
     internal void Validate()
@@ -89,20 +85,18 @@ public enum NbdTlsMode
     Required,
 }
 
-/// <summary>How the server proves itself and whom it believes.</summary>
 public sealed record NbdServerTls
 {
     public required NbdTlsMode Mode { get; init; }
 
-    /// <summary>With its private key. Called for each handshake, so that a renewed certificate is taken up without a restart.</summary>
+    /// <summary>Returns the certificate with its private key. Called for each handshake, so that a renewal needs no restart.</summary>
     public required Func<X509Certificate2> Certificate { get; init; }
 
-    /// <summary>Sent along with <see cref="Certificate"/>: what it chains through to an authority that clients know.</summary>
     public Func<X509Certificate2Collection>? Intermediates { get; init; }
 
-    /// <summary>Where set, a client must show a certificate that one of these authorities issued; null asks for none.</summary>
+    /// <summary>If set, clients must present a certificate from one of these authorities.</summary>
     public Func<X509Certificate2Collection>? ClientAuthorities { get; init; }
 
-    /// <summary>Told of each TLS handshake that failed, and why; on the thread of its connection.</summary>
+    /// <summary>Called on the connection's thread with the reason of each failed TLS handshake.</summary>
     public Action<NbdPeer, string>? Refused { get; init; }
 }

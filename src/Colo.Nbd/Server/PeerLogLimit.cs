@@ -1,14 +1,12 @@
 namespace Colo.Nbd.Server;
 
-/// <summary>
-/// Bounds the log lines about refused peers: for each address <see cref="LinesPerMinute"/>. The next line says how many were left out. Any thread.
-/// </summary>
+/// <summary>Limits log lines to <see cref="LinesPerMinute"/> per peer address. Thread-safe.</summary>
 public sealed class PeerLogLimit(TimeProvider time)
 {
-    /// <summary>Enough for the different mistakes of one installation.</summary>
+    /// <summary>Enough to show the different errors of one misconfigured peer.</summary>
     public const int LinesPerMinute = 10;
 
-    /// <summary>If more than these are refused within a minute, the others share one entry.</summary>
+    /// <summary>Further addresses within the same minute share one limit.</summary>
     public const int MaxAddresses = 64;
 
     private const string Others = "";
@@ -26,10 +24,9 @@ public sealed class PeerLogLimit(TimeProvider time)
         public long Unlogged { get; set; }
     }
 
-    /// <summary>Counts a refusal.</summary>
-    /// <param name="peer">Its endpoint as text. The port does not count.</param>
-    /// <param name="unlogged">How many refusals of this address were not logged since its last line.</param>
-    /// <returns>Whether to log it.</returns>
+    /// <summary>Counts an event and returns whether to log it.</summary>
+    /// <param name="peer">The endpoint as text. The port is ignored.</param>
+    /// <param name="unlogged">Number of suppressed lines since the last line about this address.</param>
     public bool MayLog(string peer, out long unlogged)
     {
         int port = peer.LastIndexOf(':');

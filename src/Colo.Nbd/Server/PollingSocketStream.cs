@@ -5,11 +5,9 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Server;
 
 /// <summary>
-/// A connected socket as a synchronous stream that polls for a short while before it sleeps: waking a sleeping thread costs more
-/// than serving a small request. One reader and one writer at a time. Owns the socket. <see cref="Abort"/> from any thread.
+/// A synchronous socket stream that uses <see cref="AdaptivePoll"/>. Allows one reader and one writer at a time. Owns the socket.
 /// </summary>
-/// <remarks>The socket is non-blocking and never used with async calls: those would route every operation through the runtime's
-/// epoll thread, a thread hop each.</remarks>
+/// <remarks>Async socket calls would add a hop through the runtime's epoll thread to every operation.</remarks>
 internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 {
     private const int Forever = -1;
@@ -19,22 +17,21 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     private readonly TimeSpan sendStall;
     private AdaptivePoll poll;
 
-    /// <summary>Between two looks whether the peer has taken everything; nothing wakes us up for that.</summary>
-    private static readonly TimeSpan TakenCheckInterval = TimeSpan.FromMilliseconds(1);
+    /// <summary>The kernel has no notification for TCP acknowledgements, so they are polled.</summary>
+    private static readonly TimeSpan AckPollInterval = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>tcp(7): a struct. Its first byte is the state of the connection.</summary>
+    /// <summary>TCP_INFO of tcp(7). The first byte is tcpi_state.</summary>
     private const int TcpInfo = 11;
 
-    /// <summary>In <see cref="TcpInfo"/>, 32 bits: packets that were sent and not acknowledged.</summary>
+    /// <summary>Offset of tcpi_unacked, 32 bits.</summary>
     private const int UnacknowledgedAt = 24;
 
-    /// <summary>In <see cref="TcpInfo"/>, 64 bits: bytes that the peer's machine has taken.</summary>
+    /// <summary>Offset of tcpi_bytes_acked, 64 bits.</summary>
     private const int AcknowledgedAt = 120;
 
-    /// <summary>In <see cref="TcpInfo"/>, 32 bits: bytes that were not sent yet.</summary>
+    /// <summary>Offset of tcpi_notsent_bytes, 32 bits.</summary>
     private const int NotSentAt = 144;
 
-    /// <summary>Of <see cref="TcpInfo"/>: neither side has closed it.</summary>
     private const byte TcpEstablished = 1;
 
     public PollingSocketStream(Socket socket, TimeSpan busyPoll, TimeSpan sendStall, TimeSpan? peerSilence = null)
@@ -48,12 +45,12 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
             if (peerSilence is { } silence)
             {
-                TcpSilence.Limit(socket, silence);
+                TcpKeepAlive.Limit(socket, silence);
             }
         }
         else
         {
-            // As much of a large read in one send as the system allows; TCP sizes its buffers itself.
+            // A large buffer needs fewer sends for a large read. TCP sizes its buffers itself.
             socket.SendBufferSize = UnixSendBufferBytes;
         }
     }
@@ -77,7 +74,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         int received;
         while (!TryReceive(buffer, out received))
         {
-            if (!poll.TryGiveWay())
+            if (!poll.TryYield())
             {
                 socket.Poll(Forever, SelectMode.SelectRead);
             }
@@ -94,14 +91,13 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
             int sent = TrySend(buffer);
             if (sent == 0 && !socket.Poll(sendStall, SelectMode.SelectWrite))
             {
-                throw new IOException($"send: the peer took nothing for {sendStall.TotalSeconds:0.#} s");
+                throw new IOException($"send: the peer read nothing for {sendStall.TotalSeconds:0.#} s");
             }
 
             buffer = buffer[sent..];
         }
     }
 
-    /// <inheritdoc/>
     public int TrySend(ReadOnlySpan<byte> buffer)
     {
         int sent = socket.Send(buffer, SocketFlags.None, out SocketError error);
@@ -119,7 +115,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 
     public override void Flush()
     {
-        // Nothing is kept back.
+        // This stream does not buffer.
     }
 
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
@@ -150,9 +146,9 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         }
     }
 
-    public bool HearsEndLate => socket.ProtocolType == ProtocolType.Tcp;
+    public bool DetectsDisconnectLate => socket.ProtocolType == ProtocolType.Tcp;
 
-    public bool? WaitUntilTaken(Func<bool> isMoot)
+    public bool? WaitUntilAcknowledged(Func<bool> isObsolete)
     {
         try
         {
@@ -172,7 +168,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
                     return true;
                 }
 
-                if (isMoot())
+                if (isObsolete())
                 {
                     return null;
                 }
@@ -184,10 +180,10 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
                 }
                 else if (Stopwatch.GetElapsedTime(lastProgress) > sendStall)
                 {
-                    return false; // it lives, perhaps, but reads nothing: as in Write
+                    return false; // the peer has stopped reading
                 }
 
-                socket.Poll(TakenCheckInterval, SelectMode.SelectError);
+                socket.Poll(AckPollInterval, SelectMode.SelectError);
             }
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
@@ -218,7 +214,7 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            // Already gone: that is what was wanted.
+            // Already closed.
         }
     }
 
@@ -234,34 +230,32 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     }
 }
 
-/// <summary>A stream that can take what fits right now.</summary>
 internal interface INonBlockingSend
 {
-    /// <summary>Bytes taken, from none to all; never waits.</summary>
+    /// <summary>Returns the number of bytes sent, which may be 0.</summary>
     /// <exception cref="IOException">the connection is gone.</exception>
     int TrySend(ReadOnlySpan<byte> buffer);
 }
 
-/// <summary>A stream whose waiting reader and writer can be woken by its end, from any thread.</summary>
+/// <summary>A stream that any thread can shut down.</summary>
 internal interface IAbortable
 {
-    /// <summary>Both directions end; whoever waits sees the end or an IOException.</summary>
+    /// <summary>Shuts down both directions. Blocked calls return or throw IOException.</summary>
     void Abort();
 
-    /// <summary>The reader sees the end after what has arrived; sending goes on.</summary>
+    /// <summary>The reader gets the buffered data, then the end of the stream. Sending still works.</summary>
     void EndReceiving();
 
-    /// <summary>The peer has closed its end, or we have closed ours. True also while data that it sent before is still to be read.</summary>
+    /// <summary>True if either side has closed the connection, even if unread data remains.</summary>
     bool IsPeerGone { get; }
 
-    /// <summary>
-    /// True over a network: a client that was killed counts as there until all that it had sent, and then its end, has arrived. That may take minutes.
-    /// </summary>
-    bool HearsEndLate { get; }
+    /// <summary>True for TCP. The FIN of a killed client arrives only after all its data, which may take minutes.</summary>
+    bool DetectsDisconnectLate { get; }
 
     /// <summary>
-    /// Returns when the peer's machine has taken all that was sent here. It takes nothing for a process that has ended, so the peer lived after the
-    /// last byte was sent. False: it is gone, or takes nothing for as long as a send may wait. Null: <paramref name="isMoot"/> became true before.
+    /// Waits until the peer has acknowledged all sent data. That proves that it is alive, because a kernel acknowledges nothing for a
+    /// dead process.
     /// </summary>
-    bool? WaitUntilTaken(Func<bool> isMoot);
+    /// <returns>False if the peer is gone or stalled. Null if <paramref name="isObsolete"/> became true first.</returns>
+    bool? WaitUntilAcknowledged(Func<bool> isObsolete);
 }

@@ -5,7 +5,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>Turns what the device said of a range into one chunk for each selected context.</summary>
+/// <summary>Encodes extents as one chunk for each selected meta context.</summary>
 internal static class BlockStatusReply
 {
     [ThreadStatic]
@@ -18,7 +18,7 @@ internal static class BlockStatusReply
         Merge(extents, request, merged);
         if (negotiated.BaseAllocation && merged.Count == 0)
         {
-            replies.Append(request, BlockStatus.IoError, "the device said nothing"u8);
+            replies.Append(request, BlockStatus.IoError, "the device reported no extents"u8);
             return;
         }
 
@@ -43,12 +43,12 @@ internal static class BlockStatusReply
         replies.Commit(reservation, room);
     }
 
-    /// <summary>Neighbours of one kind become one; nothing reaches past what was asked; empty ones are left out.</summary>
+    /// <summary>Merges adjacent extents of the same kind, clips them to the request, and drops empty ones.</summary>
     private static void Merge(List<BlockExtent> extents, in RequestHeader request, List<StatusExtent> merged)
     {
         merged.Clear();
         long left = (long)request.Length;
-        int most = (request.Flags & NbdCommandFlags.ReqOne) != 0 ? 1 : NbdLimits.MaxExtents;
+        int maxCount = (request.Flags & NbdCommandFlags.ReqOne) != 0 ? 1 : NbdLimits.MaxExtents;
         foreach (BlockExtent extent in extents)
         {
             long length = Math.Min(extent.Range.Length, left);
@@ -62,7 +62,7 @@ internal static class BlockStatusReply
             {
                 merged[^1] = merged[^1] with { LengthBytes = merged[^1].LengthBytes + length };
             }
-            else if (merged.Count == most)
+            else if (merged.Count == maxCount)
             {
                 break;
             }

@@ -3,12 +3,12 @@ using System.Buffers;
 namespace Colo.Nbd.Transmission;
 
 /// <summary>
-/// Where a session receives: its current buffer, and when the next one is taken. A whole request always comes to lie in one piece, so
-/// that its payload can go to the device where it lies. The session's thread alone moves it.
+/// Keeps each request contiguous in a receive buffer, so that the device gets the payload without a copy. Only the session's thread uses
+/// it.
 /// </summary>
 internal sealed class ReceiveWindow
 {
-    /// <summary>Of a payload larger than this the rest is received exactly, so that nothing behind it has to be moved.</summary>
+    /// <summary>If at least this much of a payload is missing, a receive stops at its end. That avoids moving the next request.</summary>
     private const int ExactReceiveBytes = 64 << 10;
 
     private readonly ReceiveBufferPool buffers;
@@ -22,18 +22,17 @@ internal sealed class ReceiveWindow
         receiveLimit = Buffer.Capacity;
     }
 
-    /// <summary>What has been received and is not consumed lies in this one.</summary>
     public ReceiveBuffer Buffer { get; private set; }
 
-    /// <summary>Never empty after <see cref="TryMakeRoom"/> said yes.</summary>
+    /// <summary>Never empty after <see cref="TryMakeSpace"/> returned true.</summary>
     public Memory<byte> Space => Buffer.FreeSpace[..Math.Min(receiveLimit, Buffer.FreeSpace.Length)];
 
-    /// <summary>Room was refused, and there still is none.</summary>
+    /// <summary>True if <see cref="TryMakeSpace"/> failed and would still fail.</summary>
     public bool IsBlocked => bufferWanted > 0 && !CanGetBuffer();
 
-    /// <summary>Makes room so that <paramref name="wholeBytes"/> can lie in one piece from the first unread byte on.</summary>
-    /// <returns>False: the buffers are with the device; see <see cref="IsBlocked"/>.</returns>
-    public bool TryMakeRoom(int wholeBytes)
+    /// <summary>Provides <paramref name="wholeBytes"/> of contiguous space, starting at the first unread byte.</summary>
+    /// <returns>False if pending writes hold all buffers.</returns>
+    public bool TryMakeSpace(int wholeBytes)
     {
         if (Buffer.Available == 0 && Buffer.IsExclusive)
         {
@@ -66,13 +65,13 @@ internal sealed class ReceiveWindow
         return true;
     }
 
-    /// <summary>An exclusive buffer goes back as soon as the next is there, so it does not count; nor may it ever block itself.</summary>
-    private bool CanGetBuffer() => Buffer.IsExclusive || buffers.HasRoomFor(bufferWanted);
+    /// <summary>An exclusive buffer is released when it is replaced. Counting it against the limit could deadlock the session.</summary>
+    private bool CanGetBuffer() => Buffer.IsExclusive || buffers.CanRent(bufferWanted);
 }
 
 /// <summary>
-/// Bytes as they came off the wire. The session that fills it holds one reference, each request that still uses a slice of it
-/// another; the last one to let go returns the array. Only the session moves its positions.
+/// A reference-counted buffer. The session holds one reference, and each pending write holds another. Only the session changes the
+/// positions.
 /// </summary>
 internal sealed class ReceiveBuffer
 {
@@ -99,7 +98,7 @@ internal sealed class ReceiveBuffer
 
     public ReadOnlySpan<byte> Unread => array.AsSpan(Start, Available);
 
-    /// <summary>Nobody but the session uses it: its content may be moved.</summary>
+    /// <summary>True if no pending write uses the buffer, so that its content may be moved.</summary>
     public bool IsExclusive => Volatile.Read(ref references) == 1;
 
     public Memory<byte> Slice(int start, int length) => array.AsMemory(start, length);
@@ -110,7 +109,7 @@ internal sealed class ReceiveBuffer
 
     public void Consume(int count) => Start += count;
 
-    /// <summary>Moves what is unread to the front. Only where <see cref="IsExclusive"/>.</summary>
+    /// <summary>Moves the unread bytes to the front. Requires <see cref="IsExclusive"/>.</summary>
     public void Compact()
     {
         Unread.CopyTo(array);
@@ -136,16 +135,16 @@ internal sealed class ReceiveBuffer
     }
 }
 
-/// <summary>Hands out one connection's receive buffers, within its bound.</summary>
+/// <summary>Limits the total size of one connection's receive buffers.</summary>
 internal sealed class ReceiveBufferPool(int standardBytes, long maxBytes)
 {
     private long rentedBytes;
 
     public int StandardBytes => standardBytes;
 
-    public bool HasRoomFor(int capacityBytes) => Interlocked.Read(ref rentedBytes) + capacityBytes <= maxBytes;
+    public bool CanRent(int capacityBytes) => Interlocked.Read(ref rentedBytes) + capacityBytes <= maxBytes;
 
-    /// <summary>Ask <see cref="HasRoomFor"/> first; only the session's thread rents.</summary>
+    /// <summary>Check <see cref="CanRent"/> first. Only the session's thread may rent.</summary>
     public ReceiveBuffer Rent(int capacityBytes)
     {
         Interlocked.Add(ref rentedBytes, capacityBytes);

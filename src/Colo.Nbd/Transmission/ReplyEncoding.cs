@@ -5,7 +5,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>Bytes of replies in the three framings (proto.md: simple, structured, extended). One chunk a reply, always the last.</summary>
+/// <summary>Encodes simple, structured and extended replies (proto.md).</summary>
 internal static class ReplyEncoding
 {
     private const int SimpleHeaderBytes = 16;
@@ -14,10 +14,9 @@ internal static class ReplyEncoding
     private const int OffsetBytes = 8;
     private const int ErrorBytes = 6;
 
-    /// <summary>Longest message that a refusal carries.</summary>
     public const int MaxReasonBytes = 64;
 
-    /// <summary>Room that any acknowledgement or error takes at most.</summary>
+    /// <summary>Maximum size of an acknowledgement or error reply.</summary>
     public const int MaxAckBytes = ExtendedHeaderBytes + ErrorBytes + MaxReasonBytes;
 
     /// <summary>The first bytes of every reply of a connection.</summary>
@@ -28,7 +27,7 @@ internal static class ReplyEncoding
         _ => NbdMagic.ExtendedReply,
     };
 
-    /// <summary>What stands before the payload of a READ's answer; never less than an error without a reason needs.</summary>
+    /// <summary>Size of the header of a read reply. An error reply without a message also fits into it.</summary>
     public static int ReadHeaderBytes(ReplyFormat format) => format switch
     {
         ReplyFormat.Simple => SimpleHeaderBytes,
@@ -48,7 +47,7 @@ internal static class ReplyEncoding
         BinaryPrimitives.WriteUInt64BigEndian(at[header..], request.Offset);
     }
 
-    /// <summary>An acknowledgement without data, or an error; returns its bytes.</summary>
+    /// <summary>Writes an acknowledgement or an error and returns its size.</summary>
     public static int WriteAck(
         Span<byte> at, ReplyFormat format, in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason = default)
     {
@@ -72,7 +71,7 @@ internal static class ReplyEncoding
     public static int StatusChunkBytes(ReplyFormat format, int extents) =>
         format == ReplyFormat.Structured ? StructuredHeaderBytes + 4 + (8 * extents) : ExtendedHeaderBytes + 8 + (16 * extents);
 
-    /// <summary>One context's chunk of a block status reply; returns its bytes.</summary>
+    /// <summary>Writes the block status of one meta context and returns its size.</summary>
     public static int WriteStatusChunk(
         Span<byte> at, ReplyFormat format, in RequestHeader request, uint contextId, ReadOnlySpan<StatusExtent> extents, bool last)
     {
@@ -134,5 +133,4 @@ internal static class ReplyEncoding
     }
 }
 
-/// <summary>One descriptor of a block status reply.</summary>
 internal readonly record struct StatusExtent(long LengthBytes, uint Flags);

@@ -8,16 +8,15 @@ using Colo.Nbd.Server;
 namespace Colo.Nbd.Transmission;
 
 /// <summary>
-/// The replies of one connection on their way out: built in place, gathered over a batch, sent in one go. Anyone may append; one
-/// thread at a time sends. The connection's own thread may wait for a slow reader; any other thread sends what the socket takes at
-/// once and leaves the rest to a sender of this connection.
+/// Collects the replies of one connection and sends them at the end of the batch. Any thread may append. One thread at a time sends. Only
+/// the connection's thread waits for a slow client. Other threads leave unsent data to a background thread.
 /// </summary>
 internal sealed class ReplyQueue : IBatchSink, IDisposable
 {
-    /// <summary>Sixty answers to 4 KiB reads; small enough to stay in the cache from one batch to the next.</summary>
+    /// <summary>Holds sixty 4 KiB read replies and is small enough to stay in the CPU cache.</summary>
     private const int ChunkBytes = 256 << 10;
 
-    /// <summary>Answers that came out of order are copied together up to here: cheaper than a send each.</summary>
+    /// <summary>Up to this size, copying a reply is cheaper than sending it separately.</summary>
     private const int SmallSegmentBytes = 8 << 10;
 
     private readonly Stream stream;
@@ -30,7 +29,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     private List<SendSegment> gathered = [];
     private List<SendSegment> outgoing = [];
     private int outgoingIndex;
-    private int begunBytes;
+    private int probeBytesSent;
     private SendChunk current = new(ChunkBytes);
     private Thread? sender;
     private long unsentBytes;
@@ -38,9 +37,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     private volatile bool broken;
     private volatile bool disposed;
 
-    /// <param name="stream">Written by one thread at a time.</param>
-    /// <param name="format">Framing of every reply.</param>
-    /// <param name="failed">Called once, when the client cannot be reached any more.</param>
+    /// <param name="failed">Called once if sending fails.</param>
     public ReplyQueue(Stream stream, ReplyFormat format, Action failed)
     {
         this.stream = stream;
@@ -51,13 +48,11 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
 
     public ReplyFormat Format { get; }
 
-    /// <summary>Committed and not yet taken by the socket.</summary>
     public long UnsentBytes => Interlocked.Read(ref unsentBytes);
 
-    /// <summary>Called, on any thread, when bytes have left.</summary>
+    /// <summary>Called on any thread after data was sent.</summary>
     public Action? Drained { get; set; }
 
-    /// <summary>Room for one reply, in line with the others while they complete in order.</summary>
     public ReplyReservation Reserve(int lengthBytes)
     {
         lock (gate)
@@ -75,7 +70,6 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         }
     }
 
-    /// <summary>Appends an acknowledgement or an error.</summary>
     public void Append(in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason = default)
     {
         lock (gate)
@@ -91,7 +85,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (sending || gathered.Count == 0)
             {
-                return; // whoever sends takes these too
+                return; // an active sender also sends the new replies
             }
 
             sending = true;
@@ -101,24 +95,24 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         SendGathered(mayWait: Environment.CurrentManagedThreadId == ownerThreadId);
     }
 
-    /// <summary>See <see cref="TrySendSomething"/>. Once false, it stays so until a reply is committed.</summary>
-    public bool CanSendSomething
+    /// <summary>See <see cref="TrySendProbe"/>. Once false, it stays so until a reply is committed.</summary>
+    public bool CanSendProbe
     {
         get
         {
             lock (gate)
             {
-                return sending || broken || gathered.Count > 0 || begunBytes < sizeof(uint);
+                return sending || broken || gathered.Count > 0 || probeBytesSent < sizeof(uint);
             }
         }
     }
 
     /// <summary>
-    /// Sends something that the client takes in its stride, whatever will be answered next: all that is queued, or else the next byte of the magic
-    /// number that the next reply begins with. From any thread, which may wait for a slow client.
+    /// Sends data for a liveness probe: the queued replies, or else the next byte of the next reply's magic number. Thread-safe. Blocks
+    /// if the client reads slowly.
     /// </summary>
-    /// <returns>False: that number has been sent whole, and no reply since.</returns>
-    public bool TrySendSomething()
+    /// <returns>False if the whole magic number was already sent in advance.</returns>
+    public bool TrySendProbe()
     {
         Span<byte> magic = stackalloc byte[sizeof(uint)];
         BinaryPrimitives.WriteUInt32BigEndian(magic, ReplyEncoding.Magic(Format));
@@ -126,14 +120,14 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (!sending && gathered.Count == 0 && !broken)
             {
-                if (begunBytes == magic.Length)
+                if (probeBytesSent == magic.Length)
                 {
                     return false;
                 }
 
                 sending = true;
                 idle.Reset();
-                magic = magic.Slice(begunBytes++, 1);
+                magic = magic.Slice(probeBytesSent++, 1);
             }
             else
             {
@@ -161,7 +155,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         return true;
     }
 
-    /// <summary>Sends what is left and returns when it has left, or cannot any more. Only the owner's thread.</summary>
+    /// <summary>Blocks until all replies are sent or sending fails. Call only on the connection's thread.</summary>
     public void FinishSending()
     {
         FlushBatch();
@@ -207,12 +201,12 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
 
     private void CommitLocked(ReplyReservation reservation, int lengthBytes)
     {
-        Debug.Assert(lengthBytes <= reservation.Length, "a reply longer than its room");
+        Debug.Assert(lengthBytes <= reservation.Length, "the reply exceeds its reservation");
         SendChunk chunk = reservation.Chunk!;
         int end = reservation.Start + lengthBytes;
         if (chunk.Tail == reservation.Start + reservation.Length)
         {
-            chunk.Tail = end; // gives back what was not needed, so that the next reply stands next to this one
+            chunk.Tail = end; // free the unused space, so that the next reply is adjacent
         }
 
         if (broken)
@@ -234,7 +228,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         }
     }
 
-    /// <summary>The one sender's loop: until nothing is left, or the socket is full and this thread must not wait.</summary>
+    /// <summary>Sends until the queue is empty, or until the socket is full and this thread must not block.</summary>
     private void SendGathered(bool mayWait)
     {
         try
@@ -277,7 +271,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (outgoingIndex < outgoing.Count)
             {
-                return true; // handed over half way
+                return true; // resume a partial send
             }
 
             outgoing.Clear();
@@ -295,9 +289,9 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
                 JoinSmallSegmentsLocked();
             }
 
-            outgoing[0] = outgoing[0] with { Start = outgoing[0].Start + begunBytes };
-            Interlocked.Add(ref unsentBytes, -begunBytes);
-            begunBytes = 0;
+            outgoing[0] = outgoing[0] with { Start = outgoing[0].Start + probeBytesSent };
+            Interlocked.Add(ref unsentBytes, -probeBytesSent);
+            probeBytesSent = 0;
             return true;
         }
     }
@@ -313,7 +307,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         return nonBlocking?.TrySend(bytes) ?? 0;
     }
 
-    /// <summary>Replies that completed out of order lie apart: copies neighbouring small ones into one.</summary>
+    /// <summary>Copies small replies into one segment. They are scattered if they completed out of order.</summary>
     private void JoinSmallSegmentsLocked()
     {
         SendChunk? joined = null;
@@ -348,11 +342,11 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         chunk.Release();
         if (ReferenceEquals(chunk, current) && chunk.References == 1)
         {
-            chunk.Tail = 0; // only the queue itself is left: begin at the front again
+            chunk.Tail = 0; // no reply uses the chunk, so reuse it
         }
     }
 
-    /// <summary>From here on the sender's thread is the one that sends; it is made when it is first needed.</summary>
+    /// <summary>Lets the background thread continue. Starts it on first use.</summary>
     private void HandOver()
     {
         lock (gate)
@@ -415,8 +409,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
 }
 
 /// <summary>
-/// A run of memory that replies are built in. Its references (the queue that fills it, each reservation, each segment that waits
-/// to be sent) are counted under the queue's lock; the last one returns the array.
+/// A buffer for replies. The queue, each reservation and each unsent segment hold a reference, counted under the queue's lock.
 /// </summary>
 internal sealed class SendChunk(int capacityBytes)
 {
@@ -424,7 +417,7 @@ internal sealed class SendChunk(int capacityBytes)
 
     public int Capacity { get; } = capacityBytes;
 
-    /// <summary>The first byte that nobody has.</summary>
+    /// <summary>Offset of the first unreserved byte.</summary>
     public int Tail { get; set; }
 
     public int References { get; set; } = 1;
@@ -438,13 +431,12 @@ internal sealed class SendChunk(int capacityBytes)
     }
 }
 
-/// <summary>Room in a chunk for one reply: filled by whoever holds it, then committed once.</summary>
+/// <summary>Space for one reply. The holder fills it and commits it once.</summary>
 internal readonly record struct ReplyReservation(SendChunk? Chunk, int Start, int Length)
 {
     public Memory<byte> Memory => Chunk!.Array.AsMemory(Start, Length);
 }
 
-/// <summary>Bytes that wait to be sent.</summary>
 internal readonly record struct SendSegment(SendChunk Chunk, int Start, int End)
 {
     public int Length => End - Start;

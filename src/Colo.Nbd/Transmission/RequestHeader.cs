@@ -5,18 +5,14 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>A request as it stands on the wire, compact (28 bytes) or extended (32 bytes); parsed, not yet judged.</summary>
-/// <param name="Flags">NBD_CMD_FLAG_*, unknown bits included.</param>
-/// <param name="Command">May be a number that nobody knows.</param>
-/// <param name="Cookie">Goes back unchanged with every reply.</param>
-/// <param name="Offset">Bytes; in ColoCheckpoint the epoch.</param>
-/// <param name="Length">Bytes of payload or of effect.</param>
+/// <summary>A parsed request header that is not validated yet. Flags and command may have unknown values.</summary>
+/// <param name="Offset">In bytes. For ColoCheckpoint, the epoch.</param>
 internal readonly record struct RequestHeader(NbdCommandFlags Flags, NbdCommand Command, ulong Cookie, ulong Offset, ulong Length)
 {
     public const int CompactBytes = 28;
     public const int ExtendedBytes = 32;
 
-    /// <summary>False where the magic is wrong: the stream is out of step and nothing behind it can be trusted.</summary>
+    /// <summary>Returns false if the magic is wrong. The rest of the stream cannot be parsed then.</summary>
     public static bool TryParse(ReadOnlySpan<byte> bytes, bool extended, out RequestHeader header)
     {
         uint expected = extended ? NbdMagic.ExtendedRequest : NbdMagic.Request;
@@ -40,11 +36,8 @@ internal readonly record struct RequestHeader(NbdCommandFlags Flags, NbdCommand 
         Command == NbdCommand.Write || (extended && (Flags & NbdCommandFlags.PayloadLength) != 0) ? Length : 0;
 }
 
-/// <summary>
-/// Judges a request before the device sees it (proto.md, "Request types" and "Error values"): what passes is in range, aligned,
-/// permitted, and carries only flags that make sense.
-/// </summary>
-internal sealed class RequestRules
+/// <summary>Checks range, alignment, permission and flags of a request (proto.md, "Request types" and "Error values").</summary>
+internal sealed class RequestValidator
 {
     private readonly ulong lengthBytes;
     private readonly ulong alignmentMask;
@@ -55,7 +48,7 @@ internal sealed class RequestRules
     private readonly bool anyContext;
     private readonly bool checkpoint;
 
-    public RequestRules(NegotiatedSession session)
+    public RequestValidator(NegotiatedSession session)
     {
         DeviceCapabilities capabilities = session.Export.Device.Capabilities;
         lengthBytes = (ulong)session.Export.Device.LengthBytes;
@@ -68,7 +61,7 @@ internal sealed class RequestRules
         anyContext = baseAllocation || checkpoint;
     }
 
-    /// <summary>Ok, or how the request is refused; <paramref name="reason"/> then says why, for a person.</summary>
+    /// <summary>Returns Ok, or the error and a message for the client.</summary>
     public BlockStatus Check(in RequestHeader request, out ReadOnlySpan<byte> reason)
     {
         reason = default;
@@ -114,7 +107,7 @@ internal sealed class RequestRules
             return null;
         }
 
-        reason = "a flag that this command does not take"u8;
+        reason = "invalid flag for this command"u8;
         return BlockStatus.InvalidArgument;
     }
 
@@ -136,7 +129,7 @@ internal sealed class RequestRules
             return null;
         }
 
-        reason = "block status of nothing"u8;
+        reason = "block status of an empty range"u8;
         return BlockStatus.InvalidArgument;
     }
 
@@ -158,7 +151,7 @@ internal sealed class RequestRules
             return BlockStatus.Ok;
         }
 
-        reason = "not an epoch"u8;
+        reason = "invalid epoch or length"u8;
         return BlockStatus.InvalidArgument;
     }
 

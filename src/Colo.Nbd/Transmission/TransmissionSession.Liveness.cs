@@ -5,59 +5,61 @@ namespace Colo.Nbd.Transmission;
 internal sealed partial class TransmissionSession
 {
     /// <summary>
-    /// Tells that the connection that entered the export as number <paramref name="entry"/> is about to send its first request. This client may have been
-    /// killed and replaced by that one, while the network still holds what it had sent: none of its requests begins until it is shown to live.
+    /// Holds back new requests until a probe succeeds, because connection number <paramref name="entry"/> is about to start its first
+    /// request.
     /// </summary>
-    public void Doubt(long entry)
+    public void RequireProbe(long entry)
     {
         lock (gate)
         {
             WaitWhile(() => hasTurn && !closed);
-            Interlocked.Exchange(ref doubtedBy, Math.Max(doubtedBy, entry));
+            Interlocked.Exchange(ref probeRequiredBy, Math.Max(probeRequiredBy, entry));
         }
     }
 
-    /// <summary>One thread at a time asks whether the client lives: the answer is good for all who wait for it.</summary>
-    /// <param name="isMoot">Ends the wait for the others.</param>
-    /// <param name="takesTurn">What the client has sent so far is served by the next <see cref="Pump"/>, if it lives: who comes meanwhile waits for that.</param>
-    /// <returns>False: <paramref name="isMoot"/> has become true.</returns>
-    public bool TryBeginAsking(Func<bool> isMoot, bool takesTurn)
+    /// <summary>Allows one probe at a time. All waiting threads share its result.</summary>
+    /// <param name="isObsolete">Returns true if the caller no longer needs the probe.</param>
+    /// <param name="takesTurn">Makes newer connections wait for the next <see cref="Pump"/>, so that they cannot starve this one.</param>
+    /// <returns>False if <paramref name="isObsolete"/> became true.</returns>
+    public bool TryBeginProbe(Func<bool> isObsolete, bool takesTurn)
     {
         lock (gate)
         {
-            WaitWhile(() => isAsked && !isMoot());
-            if (isMoot())
+            WaitWhile(() => isProbing && !isObsolete());
+            if (isObsolete())
             {
                 return false;
             }
 
             hasTurn |= takesTurn;
-            isAsked = true;
+            isProbing = true;
             return true;
         }
     }
 
-    /// <param name="entries">The client was alive when as many connections had entered the export. Null: not known.</param>
-    public void EndAsking(long? entries)
+    /// <param name="entries">The value of <see cref="NbdExport.Entries"/> before a successful probe, otherwise null.</param>
+    public void EndProbe(long? entries)
     {
         lock (gate)
         {
-            isAsked = false;
+            isProbing = false;
             Volatile.Write(ref aliveSince, Math.Max(aliveSince, entries ?? 0));
             threads.PulseAll(gate);
         }
     }
 
-    /// <summary>Returns when <see cref="ReplyQueue.TrySendSomething"/> can send. False: it cannot, and no request is with the device whose answer would change that.</summary>
-    public bool WaitForAnswer()
+    /// <summary>Waits until a probe can be sent. Returns false if it cannot and no pending request will produce a reply.</summary>
+    public bool WaitUntilCanProbe()
     {
-        WaitWhile(() => HasPending && !replies.CanSendSomething);
-        return replies.CanSendSomething;
+        WaitWhile(() => HasPending && !replies.CanSendProbe);
+        return replies.CanSendProbe;
     }
 
-    /// <summary>Returns when no request is being begun.</summary>
     public void WaitUntilPumped() => WaitWhile(() => pumping);
 
-    /// <summary>Requests are with the device, or about to be, and it is not known whether the client that sent them lives beside the connection number <paramref name="entry"/>.</summary>
-    public bool MayWorkForTheDead(long entry) => (pumping || HasPending) && Volatile.Read(ref aliveSince) < entry;
+    /// <summary>
+    /// True if requests are pending or starting, and the client has passed no probe since connection number <paramref name="entry"/>
+    /// arrived.
+    /// </summary>
+    public bool HasUnprobedRequests(long entry) => (pumping || HasPending) && Volatile.Read(ref aliveSince) < entry;
 }

@@ -10,13 +10,11 @@ namespace Colo.Nbd.Transmission;
 // Executes one validated request: calls the device, then queues the reply.
 internal sealed partial class TransmissionSession
 {
-    /// <summary>Replies leave at the latest when so many bytes are gathered: more would only fall out of the cache.</summary>
+    /// <summary>Replies are sent before the end of the batch at this size, while they are still in the CPU cache.</summary>
     private const int FlushThresholdBytes = 192 << 10;
 
-    /// <summary>A prefetch reads in pieces of this size and keeps nothing.</summary>
     private const int CachePieceBytes = 256 << 10;
 
-    /// <summary>What a block status request fills.</summary>
     private List<BlockExtent> extents = [];
 
     private void Serve(in RequestHeader request, int wholeBytes, ref long now)
@@ -52,7 +50,7 @@ internal sealed partial class TransmissionSession
         buffer.Consume(wholeBytes);
     }
 
-    /// <summary>Completed already where the device answers at once. A throwing device is one that answers IoError.</summary>
+    /// <summary>Converts an exception of the device to IoError.</summary>
     private ValueTask<BlockStatus> CallDevice(in RequestHeader request, Memory<byte> data)
     {
         RequestFlags flags = (request.Flags & NbdCommandFlags.Fua) != 0 ? RequestFlags.ForceUnitAccess : RequestFlags.None;
@@ -80,7 +78,7 @@ internal sealed partial class TransmissionSession
                 case NbdCommand.BlockStatus:
                     return GetExtents(request);
                 default:
-                    throw new UnreachableException($"{request.Command} passed the rules");
+                    throw new UnreachableException($"{request.Command} passed validation");
             }
         }
         catch (Exception e) when (e is not UnreachableException)
@@ -89,7 +87,6 @@ internal sealed partial class TransmissionSession
         }
     }
 
-    /// <summary>Of a completed call.</summary>
     private BlockStatus ResultOf(in RequestHeader request, ValueTask<BlockStatus> call)
     {
         try
@@ -103,7 +100,8 @@ internal sealed partial class TransmissionSession
     }
 
     private void CompleteLater(
-        in RequestHeader request, ReceiveBuffer? payload, ReplyReservation reservation, int heldBytes, long start, ValueTask<BlockStatus> call)
+        in RequestHeader request, ReceiveBuffer? payload, ReplyReservation reservation, int heldBytes, long start,
+        ValueTask<BlockStatus> call)
     {
         PendingRequest? waits;
         lock (idlePending)
@@ -119,7 +117,7 @@ internal sealed partial class TransmissionSession
         waits.Wait(request, payload, reservation, filling, heldBytes, start, call);
     }
 
-    /// <summary>A request that had to wait is answered; on the thread that completed it.</summary>
+    /// <summary>Runs on the thread that completed the request.</summary>
     private void Complete(PendingRequest request, BlockStatus status)
     {
         int heldBytes = request.HeldBytes;
@@ -136,11 +134,9 @@ internal sealed partial class TransmissionSession
         Signal();
     }
 
-    /// <param name="request">What is answered.</param>
-    /// <param name="reservation">Where a read's payload lies; empty for the others.</param>
-    /// <param name="filled">The extents of a block status; cleared. Not looked at for the others.</param>
-    /// <param name="status">As the device ended it.</param>
-    /// <param name="elapsedTicks">Of the stopwatch, with the device.</param>
+    /// <summary>Queues the reply and updates the metrics. Runs on the thread that completed the request.</summary>
+    /// <param name="reservation">Holds the data of a read.</param>
+    /// <param name="filled">The result of a block status request. This method clears it.</param>
     private void Reply(
         in RequestHeader request, ReplyReservation reservation, List<BlockExtent>? filled, BlockStatus status, long elapsedTicks)
     {
@@ -173,13 +169,12 @@ internal sealed partial class TransmissionSession
         }
     }
 
-    /// <summary>For a request that never reached the device.</summary>
-    private void ReplyRejected(in RequestHeader request, BlockStatus verdict, ReadOnlySpan<byte> reason)
+    private void ReplyRejected(in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason)
     {
-        replies.Append(request, verdict, reason);
+        replies.Append(request, status, reason);
         if (request.Command <= NbdCommand.BlockStatus || request.Command == NbdCommand.ColoCheckpoint)
         {
-            counters.Count(Operation(request.Command), 0, verdict, 0);
+            counters.Count(Operation(request.Command), 0, status, 0);
         }
 
         IoBatch.Defer(replies);
@@ -199,7 +194,7 @@ internal sealed partial class TransmissionSession
         }
     }
 
-    /// <summary>The device broke its contract; the client gets EIO and we tell whoever must mend it.</summary>
+    /// <summary>A device must not throw. If it does, the server logs the bug and replies EIO.</summary>
     private BlockStatus DeviceThrew(in RequestHeader request, Exception e)
     {
         NbdServerLog.DeviceThrew(logger, export.Name, request.Command, (long)request.Offset, e);
@@ -223,7 +218,7 @@ internal sealed partial class TransmissionSession
         return device.GetExtentsAsync(range, extents, one ? 1 : NbdLimits.MaxExtents);
     }
 
-    /// <summary>For a block status request that waits: the list is its own from here on.</summary>
+    /// <summary>Passes ownership of the list to a pending block status request.</summary>
     private List<BlockExtent> TakeExtents()
     {
         List<BlockExtent> taken = extents;
@@ -231,7 +226,7 @@ internal sealed partial class TransmissionSession
         return taken;
     }
 
-    /// <summary>A prefetch: whatever cache the device has is filled by reading. A hint, so what is too much is left out.</summary>
+    /// <summary>Fills the device's cache by reading. NBD_CMD_CACHE is only a hint, so a long range is truncated.</summary>
     private async ValueTask<BlockStatus> CacheAsync(long offsetBytes, long lengthBytes)
     {
         byte[] sink = ArrayPool<byte>.Shared.Rent(CachePieceBytes);
@@ -270,10 +265,7 @@ internal sealed partial class TransmissionSession
         _ => NbdOperation.Checkpoint,
     };
 
-    /// <summary>
-    /// A request that the device did not answer at once: what is needed to answer it later, on whatever thread that happens. Pooled by
-    /// its session; its continuation is made once, so that waiting allocates nothing.
-    /// </summary>
+    /// <summary>A request that completes asynchronously. The object and its delegate are reused, so waiting does not allocate.</summary>
     private sealed class PendingRequest
     {
         private readonly TransmissionSession session;
@@ -288,20 +280,19 @@ internal sealed partial class TransmissionSession
 
         public RequestHeader Request { get; private set; }
 
-        /// <summary>Holds the payload of a write; null for the others.</summary>
+        /// <summary>Set only for a write.</summary>
         public ReceiveBuffer? Payload { get; private set; }
 
-        /// <summary>Room for the payload of a read; empty for the others.</summary>
+        /// <summary>Set only for a read.</summary>
         public ReplyReservation Reservation { get; private set; }
 
-        /// <summary>What a block status request fills.</summary>
         public List<BlockExtent>? Extents { get; private set; }
 
         public long StartTimestamp { get; private set; }
 
         public int HeldBytes { get; private set; }
 
-        /// <summary>From here on the request belongs to whoever completes it, perhaps before this returns.</summary>
+        /// <summary>The request may complete and be reused before this returns.</summary>
         public void Wait(
             in RequestHeader request,
             ReceiveBuffer? payload,

@@ -7,29 +7,26 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>What a session wants next.</summary>
 internal enum PumpResult
 {
     /// <summary>Receive into <see cref="TransmissionSession.ReceiveSpace"/>.</summary>
     NeedBytes,
 
-    /// <summary>Nothing until the device or the client's reading makes room.</summary>
+    /// <summary>Wait until the device completes a request or the client reads replies.</summary>
     Blocked,
 
-    /// <summary>The next request may be one of a client that is gone, see <see cref="TransmissionSession.Doubt"/>.</summary>
-    Doubted,
+    /// <summary>Probe the client before the next request. See <see cref="TransmissionSession.RequireProbe"/>.</summary>
+    NeedProbe,
 
-    /// <summary>No further request will be begun.</summary>
+    /// <summary>No more requests will start.</summary>
     Closed,
 }
 
 /// <summary>
-/// The transmission phase without threads and sockets: bytes in, device calls, replies into a <see cref="ReplyQueue"/>. Every whole
-/// request in the receive buffer is served where it lies, in one <see cref="IoBatch"/>; a write's payload goes to the device as a
-/// slice of that buffer, a read's is filled by the device where it will be sent from.
+/// The transmission phase: parses requests, calls the device and appends replies to a <see cref="ReplyQueue"/>. It has no thread or
+/// socket. All buffered requests run in one <see cref="IoBatch"/>. The device accesses the receive and send buffers directly.
 /// </summary>
-/// <remarks>Pump, ReceiveSpace, Received and the waits belong to one thread. Requests may complete on any; <see cref="Close"/> may be
-/// called from any.</remarks>
+/// <remarks>Only the connection's thread receives and pumps. Any thread may complete a request or call <see cref="Close"/>.</remarks>
 internal sealed partial class TransmissionSession
 {
     private readonly NegotiatedSession negotiated;
@@ -37,7 +34,7 @@ internal sealed partial class TransmissionSession
     private readonly NbdExport export;
     private readonly NbdSessionCounters counters;
     private readonly ILogger logger;
-    private readonly RequestRules rules;
+    private readonly RequestValidator validator;
     private readonly ReplyQueue replies;
     private readonly ReceiveWindow window;
     private readonly int headerBytes;
@@ -50,21 +47,22 @@ internal sealed partial class TransmissionSession
     private readonly Stack<PendingRequest> idlePending = new();
     private ulong drainBytes;
     private RequestHeader drained;
-    private BlockStatus drainedVerdict;
+    private BlockStatus drainedStatus;
     private byte[] drainedReason = [];
     private bool barrier;
     private int pending;
     private long pendingBytes;
     private readonly NbdExport? shared;
     private long aliveSince;
-    private long doubtedBy;
-    private bool isAsked;
+    private long probeRequiredBy;
+    private bool isProbing;
     private volatile bool hasTurn;
     private volatile bool pumping;
     private volatile bool closed;
     private int waiting;
 
-    /// <param name="aliveSince">The client was alive when as many connections had entered the export. Null: its end is heard at once, so it is never doubted.</param>
+    /// <param name="aliveSince">The value of <see cref="NbdExport.Entries"/> when the client was last proven alive. Null disables
+    /// liveness probes.</param>
     public TransmissionSession(
         NegotiatedSession negotiated,
         ReplyQueue replies,
@@ -76,7 +74,7 @@ internal sealed partial class TransmissionSession
         shared = aliveSince is null ? null : negotiated.Export;
         this.aliveSince = aliveSince ?? 0;
         this.replies = replies;
-        rules = new RequestRules(negotiated);
+        validator = new RequestValidator(negotiated);
         (this.negotiated, this.counters, this.logger) = (negotiated, counters, logger);
         (device, export) = (negotiated.Device, negotiated.Export);
         extended = negotiated.Format == ReplyFormat.Extended;
@@ -89,7 +87,7 @@ internal sealed partial class TransmissionSession
         replies.Drained = Signal;
     }
 
-    /// <summary>What the client did wrong, where that ended the session.</summary>
+    /// <summary>The protocol error that ended the session, if any.</summary>
     public string? Fault { get; private set; }
 
     /// <summary>Never empty after <see cref="PumpResult.NeedBytes"/>.</summary>
@@ -97,10 +95,10 @@ internal sealed partial class TransmissionSession
 
     public void Received(int count) => window.Buffer.Received(count);
 
-    /// <summary>Another connection is in use, and nothing shows that this client lives beside it.</summary>
-    public bool IsDoubted => shared is not null && Volatile.Read(ref aliveSince) < Volatile.Read(ref doubtedBy);
+    /// <summary>True if a newer connection is in use and this client has not passed a probe since.</summary>
+    public bool NeedsProbe => shared is not null && Volatile.Read(ref aliveSince) < Volatile.Read(ref probeRequiredBy);
 
-    /// <summary>Serves every whole request that has been received.</summary>
+    /// <summary>Starts all requests that were received completely.</summary>
     public PumpResult Pump()
     {
         if (shared is null)
@@ -109,7 +107,7 @@ internal sealed partial class TransmissionSession
         }
 
         pumping = true;
-        Interlocked.MemoryBarrier(); // before the look at the doubts: see MayWorkForTheDead
+        Interlocked.MemoryBarrier(); // publish pumping before reading NeedsProbe; see HasUnprobedRequests
         try
         {
             return ServeReceived();
@@ -150,14 +148,14 @@ internal sealed partial class TransmissionSession
 
             if (!RequestHeader.TryParse(window.Buffer.Unread, extended, out RequestHeader request))
             {
-                Fault = "the client sent something that is no request";
+                Fault = "the client sent an invalid request magic";
                 closed = true;
             }
             else if (request.Command == NbdCommand.Disconnect)
             {
                 closed = true;
             }
-            else if (!HasRoom())
+            else if (!HasCapacity())
             {
                 return PumpResult.Blocked;
             }
@@ -170,20 +168,19 @@ internal sealed partial class TransmissionSession
         return PumpResult.Closed;
     }
 
-    /// <summary>After <see cref="PumpResult.Blocked"/>: returns when another Pump may get further.</summary>
+    /// <summary>Call after <see cref="PumpResult.Blocked"/>.</summary>
     public void WaitUntilUnblocked() => WaitWhile(() => !closed && IsBlocked());
 
-    /// <summary>Returns when the device has answered every request; then gives up its buffer. The last call.</summary>
+    /// <summary>Waits for all pending requests and releases the buffer. This must be the last call.</summary>
     public void WaitUntilIdle()
     {
         WaitWhile(() => Volatile.Read(ref pending) > 0);
         window.Buffer.Release();
     }
 
-    /// <summary>Requests are with the device.</summary>
     public bool HasPending => Volatile.Read(ref pending) > 0;
 
-    /// <summary>No further request is begun. From any thread.</summary>
+    /// <summary>Stops starting requests. Thread-safe.</summary>
     public void Close()
     {
         closed = true;
@@ -206,7 +203,7 @@ internal sealed partial class TransmissionSession
 
     private void Signal()
     {
-        Interlocked.MemoryBarrier(); // the change before, the look at `waiting` after: or the wake-up is lost
+        Interlocked.MemoryBarrier(); // publish the change before reading `waiting`, or the wake-up is lost
         if (Volatile.Read(ref waiting) > 0)
         {
             lock (gate)
@@ -216,27 +213,27 @@ internal sealed partial class TransmissionSession
         }
     }
 
-    private bool HasRoom() =>
+    private bool HasCapacity() =>
         Volatile.Read(ref pending) < maxRequests && Interlocked.Read(ref pendingBytes) + replies.UnsentBytes < maxBytes;
 
     private bool IsBlocked() =>
-        (barrier && Volatile.Read(ref pending) > 0) || !HasRoom() || window.IsBlocked;
+        (barrier && Volatile.Read(ref pending) > 0) || !HasCapacity() || window.IsBlocked;
 
-    /// <summary>False where the request must wait for bytes or for room; it is looked at again then.</summary>
+    /// <summary>Returns false if the request must wait. The next Pump parses it again.</summary>
     private bool TryServe(in RequestHeader request, ref long now, out PumpResult blockedBy)
     {
         blockedBy = PumpResult.NeedBytes;
         ulong payloadBytes = request.PayloadBytes(extended);
-        BlockStatus verdict = rules.Check(request, out ReadOnlySpan<byte> reason);
-        if (verdict != BlockStatus.Ok)
+        BlockStatus status = validator.Check(request, out ReadOnlySpan<byte> reason);
+        if (status != BlockStatus.Ok)
         {
-            Reject(request, verdict, reason, payloadBytes);
+            Reject(request, status, reason, payloadBytes);
             return true;
         }
 
         if (request.Command == NbdCommand.ColoCheckpoint)
         {
-            barrier = true; // every earlier request first, and no later one before it has been answered
+            barrier = true; // a checkpoint runs alone
             if (Volatile.Read(ref pending) > 0)
             {
                 blockedBy = PumpResult.Blocked;
@@ -251,9 +248,9 @@ internal sealed partial class TransmissionSession
             return false;
         }
 
-        if (IsDoubted)
+        if (NeedsProbe)
         {
-            blockedBy = PumpResult.Doubted;
+            blockedBy = PumpResult.NeedProbe;
             return false;
         }
 
@@ -261,22 +258,22 @@ internal sealed partial class TransmissionSession
         return true;
     }
 
-    /// <summary>Its payload is drained first, so that the client never gets an answer to what it is still sending.</summary>
-    private void Reject(in RequestHeader request, BlockStatus verdict, ReadOnlySpan<byte> reason, ulong payloadBytes)
+    /// <summary>Discards the payload first, so that the client gets no reply while it is still sending.</summary>
+    private void Reject(in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason, ulong payloadBytes)
     {
         window.Buffer.Consume(headerBytes);
         if (payloadBytes > uint.MaxValue)
         {
-            Fault = $"the client announced a payload of {payloadBytes} bytes"; // nobody waits for that
+            Fault = $"the client announced a payload of {payloadBytes} bytes"; // too large to drain
             closed = true;
         }
         else if (payloadBytes > 0)
         {
-            (drained, drainedVerdict, drainedReason, drainBytes) = (request, verdict, reason.ToArray(), payloadBytes);
+            (drained, drainedStatus, drainedReason, drainBytes) = (request, status, reason.ToArray(), payloadBytes);
         }
         else
         {
-            ReplyRejected(request, verdict, reason);
+            ReplyRejected(request, status, reason);
         }
     }
 
@@ -290,7 +287,7 @@ internal sealed partial class TransmissionSession
             return false;
         }
 
-        ReplyRejected(drained, drainedVerdict, drainedReason);
+        ReplyRejected(drained, drainedStatus, drainedReason);
         return true;
     }
 
@@ -305,5 +302,5 @@ internal sealed partial class TransmissionSession
         return true;
     }
 
-    private PumpResult NeedBytes(int wholeBytes) => window.TryMakeRoom(wholeBytes) ? PumpResult.NeedBytes : PumpResult.Blocked;
+    private PumpResult NeedBytes(int wholeBytes) => window.TryMakeSpace(wholeBytes) ? PumpResult.NeedBytes : PumpResult.Blocked;
 }

@@ -3,31 +3,32 @@ using System.Diagnostics;
 namespace Colo.Nbd.Wire;
 
 /// <summary>
-/// How long a receiver looks at its socket before it sleeps. Waking a sleeping thread costs more than serving a small request, so where
-/// bytes keep coming at short intervals it pays to look; where they do not, looking is wasted. As KVM's halt polling: a wait that looking
-/// could have covered makes the next one look, a longer one makes the next one sleep at once. An idle connection costs nothing.
+/// Decides whether a receiver polls its socket or sleeps. Waking a thread costs more than serving a small request. As in KVM's halt
+/// polling, the receiver polls only if its previous wait was short, so an idle connection uses no CPU.
 /// </summary>
 /// <remarks>
-/// It gives way between two looks. Where that takes long, the core is wanted by others: a poller would get it back only after their time
-/// slice, a sleeper is woken ahead of them, so it sleeps for the next waits. One receiving thread's own; not shared.
+/// A slow yield shows that other threads need the core. The receiver then sleeps instead, because the scheduler prefers a woken thread to
+/// a polling one. Not thread-safe.
 /// </remarks>
 internal struct AdaptivePoll(TimeSpan longest)
 {
-    /// <summary>A switch to a thread that serves one small request and back takes a few microseconds; a time slice takes milliseconds.</summary>
-    private const long CrowdedMicroseconds = 100;
+    /// <summary>
+    /// A switch to a thread that serves one small request and back takes a few microseconds; a time slice takes milliseconds.
+    /// </summary>
+    private const long ContendedMicroseconds = 100;
 
-    /// <summary>How many waits a crowded core is left alone: a look costs a time slice if it is still crowded.</summary>
-    private const int RestWaits = 256;
+    /// <summary>Number of waits without polling after contention. Each new attempt may cost a time slice.</summary>
+    private const int BackoffWaits = 256;
 
-    private static readonly long CrowdedTicks = CrowdedMicroseconds * Stopwatch.Frequency / 1_000_000;
+    private static readonly long ContendedTicks = ContendedMicroseconds * Stopwatch.Frequency / 1_000_000;
 
     private readonly long longestTicks = (long)(longest.TotalSeconds * Stopwatch.Frequency);
     private long waitingSince;
-    private int restWaits;
+    private int backoffWaits;
     private bool expectsSoon;
 
-    /// <summary>A receive has found nothing. True: gave way, look again. False: sleep until there is something.</summary>
-    public bool TryGiveWay()
+    /// <summary>Call after an empty receive. Returns true to poll again, or false to sleep.</summary>
+    public bool TryYield()
     {
         long now = Stopwatch.GetTimestamp();
         if (waitingSince == 0)
@@ -41,17 +42,17 @@ internal struct AdaptivePoll(TimeSpan longest)
         }
 
         Thread.Yield();
-        if (Stopwatch.GetTimestamp() - now < CrowdedTicks)
+        if (Stopwatch.GetTimestamp() - now < ContendedTicks)
         {
             return true;
         }
 
         expectsSoon = false;
-        restWaits = RestWaits;
+        backoffWaits = BackoffWaits;
         return false;
     }
 
-    /// <summary>A receive has found something.</summary>
+    /// <summary>Call after a successful receive.</summary>
     public void Found()
     {
         if (waitingSince == 0)
@@ -61,9 +62,9 @@ internal struct AdaptivePoll(TimeSpan longest)
 
         long waited = Stopwatch.GetTimestamp() - waitingSince;
         waitingSince = 0;
-        if (restWaits > 0)
+        if (backoffWaits > 0)
         {
-            restWaits--;
+            backoffWaits--;
         }
         else
         {

@@ -60,7 +60,7 @@ public enum NbdInfo : ushort
     BlockSize = 3,
 }
 
-/// <summary>NBD_CMD_*, and one of our own that only a negotiated <see cref="ColoMetaContext"/> allows.</summary>
+/// <summary>NBD_CMD_*, and one extension.</summary>
 public enum NbdCommand : ushort
 {
     Read = 0,
@@ -73,9 +73,10 @@ public enum NbdCommand : ushort
     BlockStatus = 7,
     Resize = 8,
 
-    /// <summary>Ends the epoch: applies to every request before it on this connection and none behind it. Offset carries the
-    /// epoch number that ends, length is 0. Outside the numbers the NBD specification assigns; refused with EINVAL unless
-    /// <see cref="ColoMetaContext.Checkpoint"/> was negotiated.</summary>
+    /// <summary>
+    /// Ends the epoch in the offset field. The length is 0. Covers exactly the earlier requests of this connection. This command is not
+    /// in the NBD specification and fails with EINVAL unless <see cref="ColoMetaContext.Checkpoint"/> was negotiated.
+    /// </summary>
     ColoCheckpoint = 0xC010,
 }
 
@@ -91,12 +92,11 @@ public enum NbdReplyType : ushort
     ErrorOffset = 0x8002,
 }
 
-/// <summary>Meta contexts: the standard one and ours.</summary>
 public static class ColoMetaContext
 {
     public const string BaseAllocation = "base:allocation";
 
-    /// <summary>Both sides are ours and carry checkpoints in order on the replication connection.</summary>
+    /// <summary>Enables <see cref="NbdCommand.ColoCheckpoint"/>.</summary>
     public const string Checkpoint = "colo:checkpoint";
 }
 

@@ -29,7 +29,7 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
     [Fact]
     public async Task A_state_file_that_is_renamed_before_its_content_is_on_disk_is_found_and_recognised_as_torn() =>
         (await FirstFaultAsync("a", CutKind.NothingMore, content: path => path.Contains("replica.state", StringComparison.Ordinal)))
-            .ShouldContain("does not begin as a state file");
+            .ShouldContain("has no valid state file header");
 
     [Fact]
     public async Task A_map_of_what_differs_that_is_never_synced_is_found()

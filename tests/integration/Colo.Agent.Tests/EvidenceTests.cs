@@ -92,7 +92,7 @@ public sealed class EvidenceTests : IAsyncLifetime
         File.Move(State + ".away", State);
         File.Move(Disk, Disk + ".away");
         await agent.StartAsync();
-        await ExpectFaultAsync("is not there");
+        await ExpectFaultAsync("does not exist");
     }
 
     [Fact]

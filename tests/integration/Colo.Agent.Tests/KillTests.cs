@@ -210,7 +210,7 @@ public class KillTests
         {
             VolumeStatus faulted = await pair.A.StatusAsync(uid);
             faulted.State.ShouldBe(ReplicaState.Faulted);
-            faulted.Fault.ShouldContain(uid == "bad" ? "does not begin as a state file" : $"{SizeBytes / 2} bytes");
+            faulted.Fault.ShouldContain(uid == "bad" ? "has no valid state file header" : $"{SizeBytes / 2} bytes");
         }
 
         await Guest.ExpectAsync(pair.A.GuestUri("good"), 0x61, "0", "4k");

@@ -99,7 +99,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
             Endpoint = NbdEndpoint.Tcp("127.0.0.1", PortOf(agent.ReplicationAddress), "v@1", useTls: true),
             Tls = new() { TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)], ClientCertificate = agents, ServerName = TestAuthority.AgentName },
         }));
-        answer.Message.ShouldContain("the server answers", Case.Insensitive, "it is heard; there is no such volume");
+        answer.Message.ShouldContain("the server rejected", Case.Insensitive, "it is heard; there is no such volume");
     }
 
     [Fact]

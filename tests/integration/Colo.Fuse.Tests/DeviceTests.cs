@@ -78,7 +78,8 @@ public sealed class DeviceTests : IAsyncLifetime
     [Fact]
     public async Task An_exception_of_the_disk_is_an_error_of_the_device()
     {
-        disk.Fault = (request, _) => request == "write" ? throw new InvalidOperationException("a fault in the disk's code") : BlockStatus.Ok;
+        disk.Fault = (request, _) =>
+            request == "write" ? throw new InvalidOperationException("a fault in the disk's code") : BlockStatus.Ok;
         await using RawFile user = RawFile.Open(device, new RawFileOptions { DirectIo = true });
         (await user.WriteAsync(0, new byte[BlockBytes])).ShouldBe(BlockStatus.IoError);
         disk.Fault = null;
@@ -101,9 +102,10 @@ public sealed class DeviceTests : IAsyncLifetime
         };
         await using RawFile user = RawFile.Open(device, new RawFileOptions { DirectIo = true, MaxWorkers = 64 });
 
-        // Not next to each other, or the kernel would merge them.
+        // The blocks are not adjacent, so that the kernel does not merge the writes.
         Task<BlockStatus>[] writes =
-            [.. Enumerable.Range(0, 2 * RequestMemory.MaxRequests).Select(i => user.WriteAsync(2 * i * BlockBytes, new byte[BlockBytes]).AsTask())];
+            [.. Enumerable.Range(0, 2 * RequestMemory.MaxRequests)
+                .Select(i => user.WriteAsync(2 * i * BlockBytes, new byte[BlockBytes]).AsTask())];
         (await Task.WhenAll(writes).WaitAsync(Tool.DefaultTimeout)).ShouldAllBe(s => s == BlockStatus.Ok);
     }
 
@@ -149,7 +151,7 @@ public sealed class DeviceTests : IAsyncLifetime
 
     /// <summary>Otherwise "df", or an unmount by another program, could hang.</summary>
     [Fact]
-    public async Task The_file_system_below_is_mounted_nowhere() =>
+    public async Task The_FUSE_file_system_has_no_mount_point() =>
         (await File.ReadAllTextAsync("/proc/self/mountinfo")).ShouldNotContain("fuse colo");
 
     private static async Task CopyAsync(string from, string to) =>

@@ -5,13 +5,13 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Fuse.Tests;
 
-/// <summary>Processes that serve a device are killed (SIGKILL), and others go on. Needs root, fio and ext4.</summary>
+/// <summary>Kills the serving process with SIGKILL and starts another. Needs root, fio and ext4.</summary>
 public sealed class TakeoverTests : IDisposable
 {
     private const int Mebibyte = 1 << 20;
     private const int BlockBytes = 4096;
 
-    /// <summary>Between two kills, so that each process is killed in the middle of work.</summary>
+    /// <summary>Number of writes between two kills, so that each process is killed under load.</summary>
     private const int WritesPerProcess = 500;
 
     private readonly TempDirectory directory = new();
@@ -19,14 +19,14 @@ public sealed class TakeoverTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
-    public async Task Twenty_kills_under_load_cost_no_error_and_no_block()
+    public async Task Twenty_kills_under_load_cause_no_error_and_lose_no_block()
     {
         await using ServedDisk disk = await ServedDisk.StartAsync(directory.Path, 64 * Mebibyte);
         await ReplaceUnderLoadAsync(disk, times: 20, kill: true, disk.Device, "--direct=1", "--iodepth=32", "--ioengine=libaio");
     }
 
     [Fact]
-    public async Task Orderly_restarts_under_load_cost_no_error_and_no_block()
+    public async Task Orderly_restarts_under_load_cause_no_error_and_lose_no_block()
     {
         await using ServedDisk disk = await ServedDisk.StartAsync(directory.Path, 64 * Mebibyte);
         await ReplaceUnderLoadAsync(disk, times: 5, kill: false, disk.Device, "--direct=1", "--iodepth=32", "--ioengine=libaio");
@@ -65,7 +65,9 @@ public sealed class TakeoverTests : IDisposable
         (await FirstByteAsync(disk.Image)).ShouldBe(1);
     }
 
-    /// <summary>A process can die between its answer and the moment when it empties the slot. The content may have been replaced since.</summary>
+    /// <summary>
+    /// A process can die between its answer and the moment when it empties the slot. The content may have been replaced since.
+    /// </summary>
     [Fact]
     public async Task A_request_that_was_answered_is_not_executed_again()
     {
@@ -79,7 +81,8 @@ public sealed class TakeoverTests : IDisposable
 
         FillSlotsAgain(disk.KeeperSocket).ShouldBeGreaterThan(0);
         await disk.StartNextServerAsync();
-        (await Tool.RunAsync("dd", $"if={disk.Device}", $"of={directory.File("read")}", "bs=4k", "count=1", "iflag=direct")).EnsureSuccess();
+        (await Tool.RunAsync("dd", $"if={disk.Device}", $"of={directory.File("read")}", "bs=4k", "count=1", "iflag=direct"))
+            .EnsureSuccess();
         (await FirstByteAsync(directory.File("read"))).ShouldBe(2);
     }
 
@@ -112,13 +115,16 @@ public sealed class TakeoverTests : IDisposable
         await Eventually.TrueAsync(() => loop.BackingFile is null, $"{loop.Path} is free");
     }
 
-    /// <summary>While it attaches a device, a process is a client of itself. If the kernel waited for its answer, it would never end, and the next process would wait
-    /// for ever.</summary>
+    /// <summary>
+    /// While it attaches a device, a process is a client of itself. If the kernel waited for its answer, it would never end, and the next
+    /// process would wait for ever.
+    /// </summary>
     [Fact]
     public async Task A_process_that_is_killed_while_it_waits_for_itself_ends()
     {
         await using RunningTool server = RunningTool.Start(Path.Combine(AppContext.BaseDirectory, "colo-device-server"), ["silent"]);
-        await Eventually.TrueAsync(() => server.Output.Contains("is asked for the file", StringComparison.Ordinal), "the kernel waits for the server");
+        await Eventually.TrueAsync(
+            () => server.Output.Contains("is asked for the file", StringComparison.Ordinal), "the kernel waits for the server");
         server.Process.Kill();
         await server.WaitAsync();
     }
@@ -127,7 +133,7 @@ public sealed class TakeoverTests : IDisposable
     [Theory]
     [InlineData("disk")]
     [InlineData(".disk")]
-    public async Task A_device_that_was_lost_with_both_is_replaced(string link)
+    public async Task A_device_is_replaced_after_its_process_and_its_keeper_died(string link)
     {
         await using ServedDisk disk = await ServedDisk.StartAsync(directory.Path, Mebibyte);
         LoopDevice lost = disk.Loop;
@@ -143,14 +149,17 @@ public sealed class TakeoverTests : IDisposable
         (lost == disk.Loop || lost.BackingFile is null).ShouldBeTrue($"{lost.Path} is detached");
     }
 
-    /// <summary>fio writes the whole file at random and then compares all blocks, again and again until the last process has been replaced.</summary>
+    /// <summary>
+    /// fio writes the whole file at random and then compares all blocks, again and again until the last process has been replaced.
+    /// </summary>
     private static async Task ReplaceUnderLoadAsync(ServedDisk disk, int times, bool kill, string file, params string[] options)
     {
         Task replacing = ReplaceAsync();
         do
         {
             (await Tool.RunAsync(
-                "fio", ["--name=takeover", $"--filename={file}", "--size=32m", "--rw=randwrite", "--bs=4k", "--verify=crc32c", "--verify_fatal=1", "--randrepeat=0", .. options]))
+                "fio", ["--name=takeover", $"--filename={file}", "--size=32m", "--rw=randwrite", "--bs=4k", "--verify=crc32c",
+                    "--verify_fatal=1", "--randrepeat=0", .. options]))
                 .EnsureSuccess();
         }
         while (!replacing.IsCompleted);

@@ -5,7 +5,7 @@ namespace Colo.Blocks.Tests;
 public sealed class BlockRangeTests
 {
     [Fact]
-    public void A_range_that_would_wrap_cannot_be_made()
+    public void A_range_that_would_overflow_is_rejected()
     {
         Should.Throw<ArgumentOutOfRangeException>(() => new BlockRange(1, long.MaxValue));
         Should.Throw<ArgumentOutOfRangeException>(() => new BlockRange(-1, 1));

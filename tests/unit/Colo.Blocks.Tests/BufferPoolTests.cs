@@ -28,7 +28,7 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
-    public void A_buffer_given_back_is_lent_again_without_allocation()
+    public void A_returned_buffer_is_reused_without_allocation()
     {
         BufferPool pool = new(1 << 20);
         pool.Rent(8192).Dispose();
@@ -42,19 +42,19 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
-    public void The_limit_holds_for_lent_and_idle_together()
+    public void The_limit_covers_rented_and_idle_buffers()
     {
         BufferPool pool = new(64 << 10);
-        List<PooledBuffer> lent = [];
+        List<PooledBuffer> rented = [];
         while (pool.TryRent(4096) is { } buffer)
         {
-            lent.Add(buffer);
+            rented.Add(buffer);
         }
 
-        lent.Count.ShouldBe(8);
+        rented.Count.ShouldBe(8);
         Should.Throw<BufferPoolExhaustedException>(() => pool.Rent(1));
-        lent.ForEach(b => b.Dispose());
-        pool.LentBytes.ShouldBe(0);
+        rented.ForEach(b => b.Dispose());
+        pool.RentedBytes.ShouldBe(0);
 
         // Idle small buffers make room for a large one.
         using PooledBuffer large = pool.Rent(32 << 10);
@@ -62,7 +62,7 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
-    public async Task Who_waits_is_served_in_order_when_buffers_come_back()
+    public async Task Waiters_are_served_in_order_when_buffers_are_returned()
     {
         BufferPool pool = new(16 << 10);
         PooledBuffer first = pool.Rent(4096);
@@ -77,7 +77,7 @@ public sealed class BufferPoolTests
         small.IsCompleted.ShouldBeFalse();
         served.Dispose();
         (await small).Dispose();
-        pool.LentBytes.ShouldBe(0);
+        pool.RentedBytes.ShouldBe(0);
     }
 
     [Fact]
@@ -92,18 +92,18 @@ public sealed class BufferPoolTests
         await Should.ThrowAsync<OperationCanceledException>(() => cancelled);
         only.Dispose();
         (await patient).Dispose();
-        pool.LentBytes.ShouldBe(0);
+        pool.RentedBytes.ShouldBe(0);
     }
 
     [Fact]
-    public void Asking_for_what_never_fits_fails_at_once()
+    public void A_buffer_larger_than_the_pool_is_rejected_immediately()
     {
         BufferPool pool = new(64 << 10);
         Should.Throw<BufferPoolExhaustedException>(() => pool.RentAsync(64 << 10).AsTask());
     }
 
     [Fact]
-    public void Giving_back_twice_throws_and_the_memory_is_out_of_reach()
+    public void A_disposed_buffer_cannot_be_used_or_disposed_again()
     {
         BufferPool pool = new(64 << 10);
         PooledBuffer buffer = pool.Rent(100);

@@ -1,6 +1,6 @@
 namespace Colo.Blocks.Tests;
 
-/// <summary>Alone, because the memory of other tests would count too.</summary>
+/// <summary>Runs alone, because the memory of other tests would count too.</summary>
 [CollectionDefinition(nameof(DirtyBitmapMemoryTests), DisableParallelization = true)]
 [Collection(nameof(DirtyBitmapMemoryTests))]
 public sealed class DirtyBitmapMemoryTests
@@ -26,7 +26,7 @@ public sealed class DirtyBitmapMemoryTests
     }
 
     [Fact]
-    public void A_disk_that_was_different_as_a_whole_and_is_equal_again_leaves_no_memory_in_use()
+    public void Setting_and_clearing_all_grains_leaves_no_memory_in_use()
     {
         DirtyBitmap bitmap = new(Tebibyte, Grain);
         long before = GC.GetTotalMemory(forceFullCollection: true);

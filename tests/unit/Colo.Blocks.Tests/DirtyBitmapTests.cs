@@ -63,7 +63,7 @@ public sealed class DirtyBitmapTests
     }
 
     [Fact]
-    public void A_run_is_cut_at_the_length_asked_for()
+    public void A_run_is_clipped_to_the_requested_length()
     {
         DirtyBitmap bitmap = new(1000 * Grain, Grain);
         bitmap.Set(new BlockRange(10 * Grain, 500 * Grain));
@@ -137,7 +137,7 @@ public sealed class DirtyBitmapTests
     }
 
     [Fact]
-    public async Task Of_many_threads_setting_the_same_grains_each_grain_is_new_to_exactly_one()
+    public async Task Each_grain_is_counted_once_if_many_threads_set_it()
     {
         const int Grains = 10_000;
         DirtyBitmap bitmap = new((long)Grains * Grain, Grain);
@@ -174,7 +174,7 @@ public sealed class DirtyBitmapTests
     }
 
     [Fact]
-    public async Task A_bit_stays_set_while_others_of_its_part_come_and_go()
+    public async Task A_bit_stays_set_while_its_neighbours_change()
     {
         const int Grains = 40_000;
         DirtyBitmap bitmap = new((long)Grains * Grain, Grain);

@@ -27,7 +27,7 @@ public class ForwardingBlockDeviceTests
         (await device.GetExtentsAsync(new BlockRange(0, 1 << 20), extents)).ShouldBe(BlockStatus.Ok);
         extents.ShouldNotBeEmpty();
 
-        // Refusals are the other device's own.
+        // Errors come from the inner device.
         (await device.WriteAsync(1 << 20, block)).ShouldBe(BlockStatus.NoSpace);
     }
 

@@ -27,13 +27,13 @@ public sealed class RangeLockTests
     }
 
     [Fact]
-    public async Task Waiters_are_served_in_order_of_arrival_and_nobody_overtakes()
+    public async Task Waiters_are_served_in_FIFO_order()
     {
         RangeLock ranges = new();
         RangeLock.Held first = await ranges.AcquireAsync(new BlockRange(0, 10));
         ValueTask<RangeLock.Held> large = ranges.AcquireAsync(new BlockRange(5, 20));
 
-        // Free now, but the large one that waits was here before.
+        // This range is free, but the large waiter arrived first.
         ValueTask<RangeLock.Held> small = ranges.AcquireAsync(new BlockRange(20, 1));
         small.IsCompleted.ShouldBeFalse();
         first.Dispose();
@@ -54,7 +54,7 @@ public sealed class RangeLockTests
     }
 
     [Fact]
-    public async Task Releasing_twice_throws_also_when_the_entry_serves_another_by_then()
+    public async Task Releasing_twice_throws_even_if_the_entry_was_reused()
     {
         RangeLock ranges = new();
         ranges.TryAcquire(new BlockRange(0, 10), out RangeLock.Held held).ShouldBeTrue();

@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Linux.Tests;
 
-/// <summary>Alone in the process while they count: allocations of other tests would be counted with theirs.</summary>
+/// <summary>Runs alone, because the allocations of other tests would count too.</summary>
 [CollectionDefinition(nameof(AllocationTests), DisableParallelization = true)]
 [Collection(nameof(AllocationTests))]
 public sealed class AllocationTests
@@ -39,7 +39,7 @@ public sealed class AllocationTests
         double perRequest = (GC.GetTotalAllocatedBytes(precise: true) - before) / 15_000.0;
         failed.ShouldBe(0);
 
-        // The test host allocates a little beside it; a request object or a task each would be a hundred bytes and more.
+        // The test host allocates a little. An object or task per request would take at least a hundred bytes.
         perRequest.ShouldBeLessThan(2);
     }
 

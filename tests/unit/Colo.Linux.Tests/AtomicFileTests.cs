@@ -93,7 +93,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void What_a_crash_left_beside_it_is_not_read_and_does_not_disturb()
+    public void A_temporary_file_left_by_a_crash_is_ignored()
     {
         using TempDirectory directory = new();
         AtomicFile file = new(directory.File("state"), "TERM");
@@ -106,7 +106,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void Content_of_a_newer_version_is_refused_by_name_and_older_content_tells_its_version()
+    public void Newer_content_is_rejected_and_older_content_reports_its_version()
     {
         using TempDirectory directory = new();
         AtomicFile first = new(directory.File("state"), "TERM");
@@ -122,7 +122,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void A_file_from_before_it_had_a_checksum_is_read_once_and_rewritten()
+    public void A_legacy_file_without_a_checksum_is_read_once_and_rewritten()
     {
         using TempDirectory directory = new();
         File.WriteAllText(directory.File("state"), "term 7");
@@ -136,7 +136,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void What_cannot_be_looked_at_is_not_taken_for_nothing()
+    public void An_unreadable_file_is_not_treated_as_missing()
     {
         using TempDirectory directory = new();
         Directory.CreateDirectory(directory.File("state"));
@@ -148,7 +148,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void A_removed_file_is_gone_with_what_a_crash_left_beside_it_and_counts_anew()
+    public void Deleting_removes_temporary_files_and_resets_the_sequence()
     {
         using TempDirectory directory = new();
         AtomicFile file = new(directory.File("state"), "TERM");
@@ -163,7 +163,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void Of_two_slots_the_newest_whole_one_counts()
+    public void The_newest_valid_slot_is_read()
     {
         using TempDirectory directory = new(onTmpfs: true);
         AtomicFile file = new(directory.File("state"), "TERM", slotBytes: 4096);
@@ -172,7 +172,7 @@ public sealed class AtomicFileTests
         byte[] good = File.ReadAllBytes(file.Path);
         good.Length.ShouldBe(8192);
 
-        // Cut off at any byte of the next write: the second stands.
+        // If the next write is torn at any byte, the second content remains.
         file.Write([3, 3, 3]);
         byte[] next = File.ReadAllBytes(file.Path);
         for (int cut = 0; cut < 39; cut++)
@@ -185,7 +185,8 @@ public sealed class AtomicFileTests
         new AtomicFile(file.Path, "TERM").Read(second)!.Bytes.ToArray().ShouldBe([3, 3, 3]);
         next.AsSpan(0, 4096).Clear();
         File.WriteAllBytes(file.Path, next);
-        Should.Throw<StateFileException>(() => new AtomicFile(file.Path, "TERM").Read(second + 1)).Error.ShouldBe(StateFileError.RolledBack);
+        Should.Throw<StateFileException>(() => new AtomicFile(file.Path, "TERM").Read(second + 1))
+            .Error.ShouldBe(StateFileError.RolledBack);
     }
 
     [Fact]
@@ -203,7 +204,7 @@ public sealed class AtomicFileTests
     }
 
     [Fact]
-    public void Directories_are_made_and_removed_with_all_that_is_in_them()
+    public void Directories_are_created_and_removed_recursively()
     {
         using TempDirectory directory = new();
         string leaf = Path.Combine(directory.Path, "a", "b", "c");

@@ -4,7 +4,9 @@ using Colo.Testing.Disks;
 
 namespace Colo.Linux.Tests;
 
-/// <summary>Only the fsync of files fails. The sync of their directory succeeds, so that it cannot report the error in their place.</summary>
+/// <summary>
+/// Only the fsync of files fails. The sync of their directory succeeds, so that it cannot report the error in their place.
+/// </summary>
 public sealed class FailedSyncTests : IAsyncLifetime
 {
     private readonly TempDirectory directory = new(onTmpfs: true);

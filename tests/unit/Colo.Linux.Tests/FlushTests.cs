@@ -6,7 +6,7 @@ namespace Colo.Linux.Tests;
 public sealed class FlushTests
 {
     [Fact]
-    public async Task A_flush_does_not_ride_on_an_fdatasync_that_began_before_it()
+    public async Task A_flush_does_not_share_an_fdatasync_that_began_before_it()
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using RawFile file = RawFile.Create(directory.File("disk"), 4096);
@@ -46,7 +46,7 @@ public sealed class FlushTests
     [Theory]
     [InlineData(RequestFlags.None)]
     [InlineData(RequestFlags.ForceUnitAccess)]
-    public async Task After_a_failed_flush_every_later_flush_fails_until_the_disk_is_opened_anew(RequestFlags flags)
+    public async Task After_a_failed_flush_every_flush_fails_until_the_disk_is_reopened(RequestFlags flags)
     {
         // A loop device over a sparse file on a full tmpfs: the page cache takes the write, the medium below cannot.
         using TempDirectory directory = new();
@@ -78,7 +78,7 @@ public sealed class FlushTests
             await using RawFile again = RawFile.Open(device);
             await again.WriteExactlyAsync(0, new byte[4096]);
 
-            // A failed FUA leaves its bytes in the page cache; their later failure nobody has asked for is the new opener's to hear, once.
+            // A failed FUA write leaves its data in the page cache. The first flush after reopening reports its writeback error.
             if (flags == RequestFlags.None)
             {
                 (await again.FlushAsync()).ShouldBe(BlockStatus.Ok);

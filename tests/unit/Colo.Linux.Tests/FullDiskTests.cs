@@ -37,7 +37,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         await file.ReadExactlyAsync(0, read);
         read.ShouldAllBe(b => b == 9);
 
-        // Space given back can be used again.
+        // Freed space can be reused.
         (await file.DiscardAsync(new BlockRange(0, block.Length))).ShouldBe(BlockStatus.Ok);
         (await file.WriteAsync(8 << 20, block.AsMemory(0, block.Length / 2))).ShouldBe(BlockStatus.Ok);
     }
@@ -60,7 +60,7 @@ public sealed class FullDiskTests : IAsyncLifetime
         byte[] large = new byte[SlotBytes / 2];
         for (byte i = 2; i < 20; i++)
         {
-            // A neighbour takes every block that becomes free.
+            // Another file takes every block that becomes free.
             Should.Throw<IOException>(() =>
             {
                 while (true)

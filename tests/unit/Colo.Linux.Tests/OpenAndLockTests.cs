@@ -49,7 +49,7 @@ public sealed class OpenAndLockTests
     }
 
     [Fact]
-    public async Task Any_number_may_read_but_none_may_write_meanwhile()
+    public async Task Readers_share_the_lock_and_exclude_writers()
     {
         using TempDirectory directory = new();
         await RawFile.Create(directory.File("disk"), 4096).DisposeAsync();
@@ -60,7 +60,7 @@ public sealed class OpenAndLockTests
     }
 
     [Fact]
-    public async Task Closing_gives_the_lock_up()
+    public async Task Closing_releases_the_lock()
     {
         using TempDirectory directory = new();
         await RawFile.Create(directory.File("disk"), 4096).DisposeAsync();
@@ -82,7 +82,7 @@ public sealed class OpenAndLockTests
             e.Message.ShouldContain($"process {holder.Pid}");
         }
 
-        // Killed: the lock went with it.
+        // Killing the process released the lock.
         await using RawFile file = RawFile.Open(directory.File("disk"));
     }
 
@@ -121,7 +121,7 @@ public sealed class OpenAndLockTests
     }
 
     [Fact]
-    public async Task QEMU_does_not_open_for_writing_what_we_hold()
+    public async Task QEMU_cannot_open_a_locked_file_for_writing()
     {
         using TempDirectory directory = new();
         await using RawFile file = RawFile.Create(directory.File("disk"), 1 << 20);
@@ -160,7 +160,7 @@ public sealed class OpenAndLockTests
     }
 
     [Fact]
-    public async Task What_is_no_disk_is_refused_as_such_though_another_process_holds_a_lock_on_it()
+    public async Task The_file_type_is_checked_before_the_lock()
     {
         using TempDirectory directory = new();
         (await Tool.RunAsync("mkfifo", directory.File("pipe"))).EnsureSuccess();

@@ -54,7 +54,7 @@ public sealed class PrivateDirectoryTests : IDisposable
     }
 
     [Fact]
-    public async Task What_an_older_version_left_readable_is_closed_to_other_users()
+    public async Task An_existing_readable_directory_is_made_private()
     {
         string old = Directory.CreateDirectory(shared.File("old")).FullName;
         await File.WriteAllTextAsync(Path.Combine(old, "buffer"), "secret");

@@ -4,7 +4,7 @@ using Colo.Testing.Disks;
 
 namespace Colo.Linux.Tests;
 
-/// <summary>What every disk promises, on each kind of file: page cache, tmpfs, and O_DIRECT.</summary>
+/// <summary>The IBlockDevice contract with the page cache, on tmpfs and with O_DIRECT.</summary>
 public sealed class RawFileTests
 {
     private const int Length = 4 << 20;
@@ -37,7 +37,7 @@ public sealed class RawFileTests
     }
 
     [Fact]
-    public async Task Written_data_is_no_hole_on_a_file_system_that_learns_of_it_with_the_next_sync()
+    public async Task Written_data_is_not_reported_as_a_hole_before_it_is_synced()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
         using TempDirectory directory = new();
@@ -134,7 +134,7 @@ public sealed class RawFileTests
     }
 
     [Fact]
-    public async Task Fast_zeroes_where_the_file_system_cannot_answer_NotSupported_and_change_nothing()
+    public async Task Unsupported_fast_zeroes_fail_and_change_nothing()
     {
         // tmpfs punches holes but has no way to zero allocated space without writing it.
         using TempDirectory directory = new(onTmpfs: true);
@@ -219,7 +219,7 @@ public sealed class RawFileTests
         })));
         answers.ShouldAllBe(a => a == BlockStatus.Ok);
 
-        // They share: one worker request for each group, not for each flush.
+        // Each group of flushes needs only one worker request.
         file.SlowPathRequests.ShouldBeInRange(1, 200);
     }
 
@@ -265,7 +265,7 @@ public sealed class RawFileTests
     }
 
     [Fact]
-    public async Task Growing_gives_zeroes_and_shrinking_cuts()
+    public async Task Growing_adds_zeroes_and_shrinking_truncates()
     {
         using TempDirectory directory = new();
         await using RawFile file = Create(directory, "cached");
@@ -279,7 +279,7 @@ public sealed class RawFileTests
     }
 
     [Fact]
-    public async Task A_file_cut_short_behind_our_back_is_an_IO_error_not_zeroes()
+    public async Task Reading_an_externally_truncated_file_is_an_IO_error()
     {
         using TempDirectory directory = new();
         await using RawFile file = Create(directory, "cached");

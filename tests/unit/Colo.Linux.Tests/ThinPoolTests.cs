@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Linux.Tests;
 
-/// <summary>An ext4 file system on a device that promises more room than it has: writes are accepted, and fail when they are flushed.</summary>
+/// <summary>ext4 on an overcommitted device. Writes succeed, and the flush fails.</summary>
 public sealed class ThinPoolTests : IAsyncLifetime
 {
     private const int Block = 1 << 20;
@@ -22,7 +22,8 @@ public sealed class ThinPoolTests : IAsyncLifetime
         (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "size=24M", "colo-test", directory.File("room"))).EnsureSuccess();
         string image = directory.File("room/disk.img");
         (await Tool.RunAsync("truncate", "-s", "64M", image)).EnsureSuccess();
-        (await Tool.RunAsync("mkfs.ext4", "-q", "-O", "^has_journal", "-E", "lazy_itable_init=0,nodiscard", "-m", "0", image)).EnsureSuccess();
+        (await Tool.RunAsync("mkfs.ext4", "-q", "-O", "^has_journal", "-E", "lazy_itable_init=0,nodiscard", "-m", "0", image))
+            .EnsureSuccess();
         ToolResult loop = await Tool.RunAsync("losetup", "--find", "--show", image);
         Assert.SkipUnless(loop.ExitCode == 0, $"no loop device can be made here: {loop.Error}");
         device = loop.Output.Trim();
@@ -54,7 +55,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
             (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
             await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
 
-            // The file system believes that there is room. Only the flush finds out.
+            // Only the flush detects that the device is full.
             (await file.WriteAsync(8 * Block, content, flags) == BlockStatus.Ok).ShouldBe(flags == RequestFlags.None);
             (await file.FlushAsync()).ShouldNotBe(BlockStatus.Ok);
         }

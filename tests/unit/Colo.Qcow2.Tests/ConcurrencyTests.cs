@@ -10,7 +10,7 @@ public class ConcurrencyTests
 
     /// <summary>Each worker owns every fourth sector, so all of them share grains, clusters and tables but no byte.</summary>
     [Fact]
-    public async Task Writers_of_neighbouring_bytes_never_lose_each_others()
+    public async Task Concurrent_writes_to_adjacent_sectors_lose_no_data()
     {
         using TempDirectory directory = new(onTmpfs: true);
         byte[] expected = new byte[DiskBytes];

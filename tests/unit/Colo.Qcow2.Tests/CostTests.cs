@@ -121,7 +121,7 @@ public class CostTests
     }
 
     [Fact]
-    public async Task Emptying_costs_the_same_for_little_and_for_much()
+    public async Task The_cost_of_emptying_does_not_depend_on_the_content()
     {
         (await EmptyingWritesAsync(grains: 10)).ShouldBe(await EmptyingWritesAsync(grains: 4000));
     }

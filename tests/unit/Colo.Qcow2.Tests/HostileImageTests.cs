@@ -41,7 +41,8 @@ public class HostileImageTests
         ["unknown feature 63"] = (Qcow2Fault.Unsupported, "0x8000000000000000", b => U64(b, 72, 1UL << 63)),
         ["backing name above 1023"] = (Qcow2Fault.TooLarge, "1023", b => { U64(b, 8, 200); U32(b, 16, 1024); }),
         ["backing name past the cluster"] = (Qcow2Fault.OutOfFile, "first cluster", b => { U64(b, 8, Cluster - 4); U32(b, 16, 10); }),
-        ["backing name at the top of 64 bits"] = (Qcow2Fault.OutOfFile, "first cluster", b => { U64(b, 8, ulong.MaxValue - 3); U32(b, 16, 10); }),
+        ["backing name at the top of 64 bits"] =
+            (Qcow2Fault.OutOfFile, "first cluster", b => { U64(b, 8, ulong.MaxValue - 3); U32(b, 16, 10); }),
         ["L1 entry with reserved bits"] = (Qcow2Fault.InvalidField, "reserved bits", b => b[L1] |= 0x40),
         ["L2 table past the file"] = (Qcow2Fault.OutOfFile, "L2 table", b => U64(b, L1, 1UL << 40)),
         ["L2 table misaligned"] = (Qcow2Fault.Misaligned, "L2 table", b => U64(b, L1, L2 + 512)),
@@ -86,7 +87,8 @@ public class HostileImageTests
     [InlineData("bitmaps", 95, 1)]
     [InlineData("incompatible features", 79, 17)]
     [InlineData("tables", 59, 2)]
-    public async Task An_image_that_is_no_checkpoint_buffer_is_opened_for_reading_and_rejected_for_writing(string says, int field, byte value)
+    public async Task An_image_that_is_no_checkpoint_buffer_is_opened_for_reading_and_rejected_for_writing(
+        string says, int field, byte value)
     {
         byte[] image = await SoundImageAsync();
         image[field] = value;
@@ -117,7 +119,8 @@ public class HostileImageTests
 
             try
             {
-                await using Qcow2Image image = Qcow2Image.Open(new MemoryImageFile(bytes[..random.Next(bytes.Length)]) { IsReadOnly = random.Next(2) == 0 });
+                await using Qcow2Image image =
+                    Qcow2Image.Open(new MemoryImageFile(bytes[..random.Next(bytes.Length)]) { IsReadOnly = random.Next(2) == 0 });
                 byte[] data = new byte[Math.Min(image.LengthBytes, 4096)];
                 await image.ReadAsync(0, data);
                 await image.WriteAsync(0, data);

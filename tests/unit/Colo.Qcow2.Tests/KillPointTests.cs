@@ -79,7 +79,8 @@ public class KillPointTests
         byte[] expected = new byte[DiskBytes];
         for (int i = 0; i < operations; i++)
         {
-            OperationKind kind = random.Next(24) switch { 0 => OperationKind.MakeEmpty, < 6 => OperationKind.Zero, _ => OperationKind.Write };
+            OperationKind kind =
+                random.Next(24) switch { 0 => OperationKind.MakeEmpty, < 6 => OperationKind.Zero, _ => OperationKind.Write };
             Operation operation = new(kind, random.NextDouble(), random.NextDouble() * 0.7, (byte)random.Next(256));
             byte[] before = [.. expected];
             int changes = file.Changes.Count;
@@ -96,7 +97,8 @@ public class KillPointTests
         await using Qcow2Image image = Qcow2Image.Open(new MemoryImageFile(content) { Records = false });
         new Qcow2References(content).Corruptions.ShouldBeEmpty(where);
         byte[] disk = await RandomHistoryTests.ReadAllAsync(image);
-        Moment running = moments.Find(m => m.ChangesBefore <= change && change < m.ChangesAfter) ?? moments[^1] with { Before = moments[^1].After };
+        Moment running =
+            moments.Find(m => m.ChangesBefore <= change && change < m.ChangesAfter) ?? moments[^1] with { Before = moments[^1].After };
         Blocks.BlockRange range = running.Operation.RangeIn(DiskBytes);
         for (int i = 0; i < disk.Length; i++)
         {

@@ -18,7 +18,9 @@ public readonly record struct Operation(OperationKind Kind, double Position, dou
     public BlockRange RangeIn(long length)
     {
         long offset = (long)(Position * length);
-        return Kind == OperationKind.MakeEmpty ? new(0, length) : new(offset, Math.Min(length - offset, 1 + (long)(Size * Size * Size * length)));
+        return Kind == OperationKind.MakeEmpty
+            ? new(0, length)
+            : new(offset, Math.Min(length - offset, 1 + (long)(Size * Size * Size * length)));
     }
 
     /// <summary>Runs the operation on an image and on the array that the image must equal.</summary>

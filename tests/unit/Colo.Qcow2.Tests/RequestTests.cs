@@ -8,7 +8,7 @@ public class RequestTests
     private static Qcow2Image Create(MemoryImageFile file) => Qcow2Image.Create(file, 1 << 20);
 
     [Fact]
-    public async Task Ranges_past_the_end_are_refused_as_NBD_wants_it()
+    public async Task Ranges_past_the_end_are_refused_as_NBD_specifies()
     {
         await using Qcow2Image image = Create(new());
 
@@ -173,7 +173,7 @@ public class RequestTests
     }
 
     [Fact]
-    public async Task A_failed_flush_is_answered()
+    public async Task A_failed_flush_returns_its_error()
     {
         MemoryImageFile file = new() { Fault = (op, _) => op == "flush" ? BlockStatus.IoError : BlockStatus.Ok };
         await using Qcow2Image image = Create(file);
@@ -185,7 +185,8 @@ public class RequestTests
     [InlineData(13)]
     [InlineData(22)]
     public void Impossible_cluster_sizes_are_refused_with_the_allowed_range(int clusterBits) =>
-        Should.Throw<ArgumentException>(() => Qcow2Image.Create(new MemoryImageFile(), 1, clusterBits: clusterBits)).Message.ShouldContain("14 to 21 are allowed");
+        Should.Throw<ArgumentException>(() => Qcow2Image.Create(new MemoryImageFile(), 1, clusterBits: clusterBits))
+            .Message.ShouldContain("14 to 21 are allowed");
 
     private static BlockExtent BlockExtents(long from, long to, ExtentKind kind) => new(BlockRange.FromTo(from, to), kind);
 }

@@ -173,14 +173,14 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
 
     public bool IsPeerGone => peerHasClosed || isReset || isClosed;
 
-    public bool HearsEndLate => true;
+    public bool DetectsDisconnectLate => true;
 
-    public bool? WaitUntilTaken(Func<bool> isMoot)
+    public bool? WaitUntilAcknowledged(Func<bool> isObsolete)
     {
         Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("only a connection's own thread waits for its client");
         while (peer!.receivedBytes < sentBytes && !IsPeerGone)
         {
-            if (isMoot())
+            if (isObsolete())
             {
                 return null;
             }

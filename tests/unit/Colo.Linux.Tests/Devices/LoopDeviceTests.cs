@@ -21,7 +21,8 @@ public sealed class LoopDeviceTests : IAsyncLifetime
 
     public ValueTask InitializeAsync()
     {
-        using SafeFileHandle file = File.OpenHandle(Image, FileMode.Create, FileAccess.ReadWrite, FileShare.ReadWrite, preallocationSize: 0);
+        using SafeFileHandle file =
+            File.OpenHandle(Image, FileMode.Create, FileAccess.ReadWrite, FileShare.ReadWrite, preallocationSize: 0);
         RandomAccess.SetLength(file, LengthBytes);
         do
         {
@@ -43,7 +44,8 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     public async Task Its_content_is_the_file_in_the_blocks_that_were_asked_for()
     {
         device.BackingFile.ShouldBe(Image);
-        (await Tool.RunAsync("blockdev", "--getsize64", "--getss", device.Path)).EnsureSuccess().Split('\n').ShouldBe([$"{LengthBytes}", $"{BlockBytes}", ""]);
+        (await Tool.RunAsync("blockdev", "--getsize64", "--getss", device.Path)).EnsureSuccess().Split('\n')
+            .ShouldBe([$"{LengthBytes}", $"{BlockBytes}", ""]);
         await using RawFile disk = RawFile.Open(device.Path);
         byte[] block = [.. Enumerable.Repeat((byte)9, BlockBytes)];
         await disk.WriteAsync(BlockBytes, block);

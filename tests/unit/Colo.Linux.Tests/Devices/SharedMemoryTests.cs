@@ -9,7 +9,7 @@ public sealed class SharedMemoryTests
     private const int LengthBytes = 1 << 20;
 
     [Fact]
-    public void Who_has_the_descriptor_sees_the_content_after_its_writer_has_unmapped_it()
+    public void The_content_survives_unmapping_while_a_descriptor_is_open()
     {
         SharedMemory written = SharedMemory.Create("colo-test", LengthBytes);
         using SafeFileHandle duplicate = File.OpenHandle(Link(written), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
@@ -26,7 +26,8 @@ public sealed class SharedMemoryTests
     public void All_its_pages_are_locked_in_memory_and_writable_before_they_are_used()
     {
         SharedMemory memory = SharedMemory.Create("colo-test", LengthBytes);
-        string[] mapping = [.. File.ReadLines("/proc/self/smaps").SkipWhile(l => !l.Contains("memfd:colo-test", StringComparison.Ordinal)).Take(25)];
+        string[] mapping =
+            [.. File.ReadLines("/proc/self/smaps").SkipWhile(l => !l.Contains("memfd:colo-test", StringComparison.Ordinal)).Take(25)];
         KibibytesOf("Locked:").ShouldBe(LengthBytes >> 10);
 
         // A page is dirty once it was mapped for writing.
@@ -34,7 +35,8 @@ public sealed class SharedMemoryTests
         ((IDisposable)memory).Dispose();
 
         int KibibytesOf(string field) =>
-            int.Parse(mapping.First(l => l.StartsWith(field, StringComparison.Ordinal)).Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture);
+            int.Parse(mapping.First(l => l.StartsWith(field, StringComparison.Ordinal))
+                .Split(' ', StringSplitOptions.RemoveEmptyEntries)[1], CultureInfo.InvariantCulture);
     }
 
     private static string Link(SharedMemory memory) =>

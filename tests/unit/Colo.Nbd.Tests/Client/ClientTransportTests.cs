@@ -4,7 +4,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Client;
 
-/// <summary>The client's socket while it connects.</summary>
 public sealed class ClientTransportTests : IDisposable
 {
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(30);
@@ -13,7 +12,7 @@ public sealed class ClientTransportTests : IDisposable
     private readonly Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
 
     [Fact]
-    public async Task A_connect_to_a_unix_socket_whose_queue_is_full_waits_for_a_place()
+    public async Task A_connect_to_a_unix_socket_waits_while_the_backlog_is_full()
     {
         NbdEndpoint endpoint = Listen(backlog: 0);
         using Socket first = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -28,7 +27,7 @@ public sealed class ClientTransportTests : IDisposable
     }
 
     [Fact]
-    public async Task An_abort_ends_the_wait_for_a_place()
+    public async Task An_abort_ends_the_wait_for_a_full_backlog()
     {
         NbdEndpoint endpoint = Listen(backlog: 0);
         using Socket first = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);

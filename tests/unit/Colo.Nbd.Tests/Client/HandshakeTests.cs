@@ -13,7 +13,7 @@ public class HandshakeTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_server_without_GO_is_entered_by_EXPORT_NAME(bool noZeroes)
+    public async Task The_client_falls_back_to_EXPORT_NAME_without_GO(bool noZeroes)
     {
         ScriptedExport export = new() { KnowsGo = false, NoZeroes = noZeroes, SizeBytes = 12345678 };
         await using ScriptedServer server = new(export, async connection =>
@@ -41,7 +41,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task The_features_that_the_server_has_are_in_force()
+    public async Task The_client_negotiates_the_features_of_the_server()
     {
         ScriptedExport export = new() { Extended = true, CheckpointId = 9, BlockSizes = (512, 4096, 1 << 20) };
         await using ScriptedServer server = new(export, connection => Task.Delay(Timeout.Infinite, connection.Stop));
@@ -64,7 +64,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task The_size_is_cut_to_whole_minimum_blocks()
+    public async Task The_size_is_rounded_down_to_the_minimum_block_size()
     {
         ScriptedExport export = new() { SizeBytes = 4096 + 100, BlockSizes = (512, 4096, 1 << 20) };
         await using ScriptedServer server = new(export, connection => Task.Delay(Timeout.Infinite, connection.Stop));
@@ -80,7 +80,7 @@ public class HandshakeTests
     [InlineData(131072u, 131072u, 131072u)]
     [InlineData(4096u, 512u, 8192u)]
     [InlineData(4096u, 4096u, 512u)]
-    public async Task Block_sizes_that_make_no_sense_are_refused(uint minimum, uint preferred, uint maximum)
+    public async Task Invalid_block_sizes_are_refused(uint minimum, uint preferred, uint maximum)
     {
         await using ScriptedServer server = new(new ScriptedExport { BlockSizes = (minimum, preferred, maximum) }, _ => Task.CompletedTask);
 
@@ -96,7 +96,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task A_greeting_that_is_not_NBD_is_told_as_such()
+    public async Task A_greeting_that_is_not_NBD_is_reported_as_bad_magic()
     {
         await using ScriptedServer server = new((connection, _) => connection.SendAsync("SSH-2.0-OpenSSH_9.2p1 Debian-2\r\n"u8.ToArray()));
 
@@ -134,7 +134,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task Replies_without_end_to_one_option_are_refused()
+    public async Task Endless_replies_to_one_option_are_refused()
     {
         await using ScriptedServer server = AfterGreeting(async connection =>
         {
@@ -179,7 +179,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task A_refusal_carries_the_servers_code_and_words()
+    public async Task A_refusal_carries_the_servers_code_and_message()
     {
         await using ScriptedServer server = AfterGreeting(async connection =>
         {
@@ -200,7 +200,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task A_server_that_says_nothing_is_given_up_after_the_handshake_timeout()
+    public async Task The_handshake_with_a_silent_server_times_out()
     {
         await using ScriptedServer server = new((connection, _) => Task.Delay(Timeout.Infinite, connection.Stop));
 
@@ -213,9 +213,9 @@ public class HandshakeTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_connect_that_hangs_is_given_up_after_the_handshake_timeout(bool tcp)
+    public async Task A_connect_that_hangs_times_out(bool tcp)
     {
-        // A listener that accepts nobody and whose queue is full: connect(2) itself waits.
+        // The listener's backlog is full, so connect(2) blocks.
         using TempDirectory directory = new();
         using Socket listener = tcp
             ? new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
@@ -262,7 +262,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task A_server_that_hangs_up_in_the_middle_is_told_as_unreachable()
+    public async Task A_server_that_disconnects_in_the_handshake_is_reported_as_unreachable()
     {
         await using ScriptedServer server = AfterGreeting(connection => connection.ReadOptionAsync());
 

@@ -5,29 +5,29 @@ using static Colo.Nbd.Tests.Client.ScriptedConnection;
 
 namespace Colo.Nbd.Tests.Client;
 
-/// <summary>Each breaks the protocol in one way; the connection ends with the named error and every request gets an answer.</summary>
+/// <summary>Each test violates the protocol in one way. The client must close the connection and complete every request.</summary>
 public class HostileServerTests
 {
     private static readonly ScriptedExport Export = new() { CheckpointId = 8 };
 
     [Fact]
-    public Task Garbage_magic() => ReadEndsWith(
+    public Task Garbage_magic_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadMagic, (c, _) => c.SendAsync("HTTP/1.1 400 Bad Request\r\n\r\n"u8.ToArray()));
 
     [Fact]
-    public Task An_extended_reply_that_was_not_agreed_on() => ReadEndsWith(
+    public Task An_extended_reply_that_was_not_negotiated_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadMagic, (c, r) => c.SendAsync(Big(NbdMagic.ExtendedReply), new byte[28]));
 
     [Fact]
-    public Task An_unknown_cookie() => ReadEndsWith(
+    public Task An_unknown_cookie_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnknownCookie, (c, r) => c.SimpleReplyAsync(r with { Cookie = 0xdeadbeef }));
 
     [Fact]
-    public Task A_cookie_of_an_earlier_generation() => ReadEndsWith(
+    public Task A_cookie_of_an_earlier_generation_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnknownCookie, (c, r) => c.DoneAsync(r with { Cookie = r.Cookie - (1ul << 32) }));
 
     [Fact]
-    public Task A_second_reply_to_one_request() => ReadEndsWith(
+    public Task A_second_reply_to_one_request_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnknownCookie,
         async (c, r) =>
         {
@@ -37,35 +37,35 @@ public class HostileServerTests
         isAnswered: true);
 
     [Fact]
-    public Task A_simple_reply_to_a_read_where_chunks_were_agreed_on() =>
+    public Task A_simple_read_reply_in_structured_mode_closes_the_connection() =>
         ReadEndsWith(NbdClientErrorKind.UnexpectedReply, (c, r) => c.SimpleReplyAsync(r));
 
     [Fact]
-    public Task A_chunk_longer_than_the_read() => ReadEndsWith(
+    public Task A_chunk_longer_than_the_read_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.DataAsync(r, r.Offset, new byte[(int)r.Length + 1]));
 
     [Fact]
-    public Task A_chunk_that_claims_four_gigabytes() => ReadEndsWith(
+    public Task A_chunk_that_claims_four_gigabytes_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.OffsetData, done: true, Big(r.Offset), uint.MaxValue));
 
     [Fact]
-    public Task A_chunk_without_data() => ReadEndsWith(
+    public Task A_chunk_without_data_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.DataAsync(r, r.Offset, []));
 
     [Fact]
-    public Task Data_before_the_read() => ReadEndsWith(
+    public Task Data_before_the_read_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.DataAsync(r, r.Offset - 1, [1]));
 
     [Fact]
-    public Task Data_behind_the_read() => ReadEndsWith(
+    public Task Data_after_the_read_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.DataAsync(r, r.Offset + r.Length, [1]));
 
     [Fact]
-    public Task A_hole_that_reaches_out_of_the_read() => ReadEndsWith(
+    public Task A_hole_that_reaches_out_of_the_read_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.HoleAsync(r, r.Offset + 1, (uint)r.Length));
 
     [Fact]
-    public Task The_same_bytes_twice() => ReadEndsWith(
+    public Task Overlapping_data_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         async (c, r) =>
         {
@@ -74,7 +74,7 @@ public class HostileServerTests
         });
 
     [Fact]
-    public Task The_same_bytes_twice_out_of_order() => ReadEndsWith(
+    public Task Overlapping_data_out_of_order_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         async (c, r) =>
         {
@@ -83,7 +83,7 @@ public class HostileServerTests
         });
 
     [Fact]
-    public Task A_read_that_ends_without_its_data() => ReadEndsWith(
+    public Task A_read_that_ends_without_its_data_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         async (c, r) =>
         {
@@ -92,35 +92,35 @@ public class HostileServerTests
         });
 
     [Fact]
-    public Task An_end_that_is_none() => ReadEndsWith(
+    public Task A_NONE_chunk_without_DONE_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.None, done: false, []));
 
     [Fact]
-    public Task An_end_with_a_payload() => ReadEndsWith(
+    public Task A_NONE_chunk_with_a_payload_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.None, done: true, [1]));
 
     [Fact]
-    public Task A_chunk_of_unknown_type() => ReadEndsWith(
+    public Task A_chunk_of_unknown_type_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.ChunkAsync(r, (NbdReplyType)99, done: true, []));
 
     [Fact]
-    public Task Block_status_in_answer_to_a_read() => ReadEndsWith(
+    public Task Block_status_in_answer_to_a_read_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, new byte[12]));
 
     [Fact]
-    public Task An_error_without_an_error() => ReadEndsWith(
+    public Task An_error_chunk_with_errno_zero_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply, (c, r) => c.ChunkAsync(r, NbdReplyType.Error, done: true, [.. Big(0u), 0, 0]));
 
     [Fact]
-    public Task An_error_whose_message_is_longer_than_its_chunk() => ReadEndsWith(
+    public Task An_error_whose_message_is_longer_than_its_chunk_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.Error, done: true, [.. Big(5u), 0xff, 0xff]));
 
     [Fact]
-    public Task An_error_chunk_above_the_limit() => ReadEndsWith(
+    public Task An_error_chunk_above_the_limit_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.Error, done: true, [.. Big(5u), 0, 0], 1 << 20));
 
     [Fact]
-    public Task Error_chunks_without_end() => ReadEndsWith(
+    public Task An_endless_series_of_error_chunks_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         async (c, r) =>
         {
@@ -131,34 +131,34 @@ public class HostileServerTests
         });
 
     [Fact]
-    public Task A_truncated_reply() => ReadEndsWith(
+    public Task A_truncated_reply_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.Unreachable, (c, r) => c.SendAsync(Big(NbdMagic.StructuredReply), Big((ushort)1)), hangsUp: true);
 
     [Fact]
-    public Task Data_that_ends_in_the_middle() => ReadEndsWith(
+    public Task Data_that_ends_in_the_middle_closes_the_connection() => ReadEndsWith(
         NbdClientErrorKind.Unreachable,
         (c, r) => c.ChunkAsync(r, NbdReplyType.OffsetData, done: true, [.. Big(r.Offset), 1, 2, 3], 8 + r.Length),
         hangsUp: true);
 
     [Fact]
-    public Task Block_status_without_extents() => StatusEndsWith(
+    public Task Block_status_without_extents_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, Big(7u)));
 
     [Fact]
-    public Task Block_status_with_a_half_extent() => StatusEndsWith(
+    public Task Block_status_with_a_half_extent_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, [.. Big(7u), .. new byte[12]]));
 
     [Fact]
-    public Task Block_status_with_an_empty_extent() => StatusEndsWith(
+    public Task Block_status_with_an_empty_extent_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.BadLength, (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, [.. Big(7u), .. new byte[8]]));
 
     [Fact]
-    public Task Block_status_of_a_foreign_context() => StatusEndsWith(
+    public Task Block_status_of_a_foreign_context_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, [.. Big(1234u), .. Big(1u), .. Big(0u)]));
 
     [Fact]
-    public Task Block_status_of_one_context_twice() => StatusEndsWith(
+    public Task Block_status_of_one_context_twice_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         async (c, r) =>
         {
@@ -167,12 +167,12 @@ public class HostileServerTests
         });
 
     [Fact]
-    public Task Block_status_of_our_context_alone_is_not_an_answer() => StatusEndsWith(
+    public Task Block_status_without_base_allocation_closes_the_connection() => StatusEndsWith(
         NbdClientErrorKind.UnexpectedReply,
         (c, r) => c.ChunkAsync(r, NbdReplyType.BlockStatus, done: true, [.. Big(8u), .. Big(1u), .. Big(0u)]));
 
     [Fact]
-    public Task Block_status_ended_by_a_simple_reply() =>
+    public Task Block_status_ended_by_a_simple_reply_closes_the_connection() =>
         StatusEndsWith(NbdClientErrorKind.UnexpectedReply, (c, r) => c.SimpleReplyAsync(r));
 
     [Fact]
@@ -214,7 +214,7 @@ public class HostileServerTests
     }
 
     [Fact]
-    public async Task More_extents_than_anyone_asked_for_are_passed_over_in_bounded_memory()
+    public async Task Excess_extents_are_skipped_in_bounded_memory()
     {
         const int Count = 4_000_000;
         byte[] many = new byte[8 * (Count / 100)];
@@ -241,7 +241,7 @@ public class HostileServerTests
         extents[^1].ShouldBe(new BlockExtent(new BlockRange(65535, 1), ExtentKind.Data));
     }
 
-    /// <summary>A read and, behind it, a flush and a write: all three must be answered.</summary>
+    /// <summary>Sends a read, a flush and a write. All three must complete.</summary>
     private static async Task ReadEndsWith(
         NbdClientErrorKind kind, Func<ScriptedConnection, ScriptedRequest, Task> answer, bool isAnswered = false, bool hangsUp = false)
     {

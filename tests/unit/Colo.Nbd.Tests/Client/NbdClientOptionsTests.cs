@@ -21,7 +21,7 @@ public class NbdClientOptionsTests
         await Should.ThrowAsync<ArgumentException>(() => NbdClientDevice.ConnectAsync(options));
 
     [Fact]
-    public async Task A_server_that_is_not_there_is_told_as_unreachable()
+    public async Task A_missing_server_is_reported_as_unreachable()
     {
         NbdClientException e = await Should.ThrowAsync<NbdClientException>(() => NbdClientDevice.ConnectAsync(Good));
 
@@ -31,8 +31,8 @@ public class NbdClientOptionsTests
     [Theory]
     [InlineData(NbdClientState.Connected, NbdClientEvent.HandshakeDone)]
     [InlineData(NbdClientState.Failed, NbdClientEvent.HandshakeDone)]
-    [InlineData(NbdClientState.Failed, NbdClientEvent.GivenUp)]
-    [InlineData(NbdClientState.Closed, NbdClientEvent.GivenUp)]
-    internal void A_step_that_the_table_does_not_have_throws(NbdClientState state, NbdClientEvent happened) =>
+    [InlineData(NbdClientState.Failed, NbdClientEvent.Failed)]
+    [InlineData(NbdClientState.Closed, NbdClientEvent.Failed)]
+    internal void An_invalid_state_transition_throws(NbdClientState state, NbdClientEvent happened) =>
         Should.Throw<InvalidOperationException>(() => NbdClientTransitions.Next(state, happened));
 }

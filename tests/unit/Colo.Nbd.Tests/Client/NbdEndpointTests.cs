@@ -39,13 +39,13 @@ public class NbdEndpointTests
     [InlineData("nbd+unix:///export")]
     [InlineData("nbd+unix://host/export?socket=/x")]
     [InlineData("")]
-    public void Anything_else_is_refused(string uri) => Should.Throw<FormatException>(() => NbdEndpoint.Parse(uri));
+    public void An_invalid_uri_is_refused(string uri) => Should.Throw<FormatException>(() => NbdEndpoint.Parse(uri));
 
     [Theory]
     [InlineData("nbd://host:10809/a%20b")]
     [InlineData("nbds://[::1]:1234/x")]
     [InlineData("nbd+unix:///x?socket=/run/nbd.sock")]
-    public void Written_out_it_parses_to_the_same(string uri)
+    public void An_endpoint_round_trips_through_its_uri(string uri)
     {
         NbdEndpoint endpoint = NbdEndpoint.Parse(uri);
 

@@ -216,7 +216,8 @@ public class ReplyTests
     [Fact]
     public async Task Without_block_status_everything_is_data()
     {
-        await using ScriptedServer server = new(Compact with { AllocationId = null }, connection => Task.Delay(Timeout.Infinite, connection.Stop));
+        await using ScriptedServer server =
+            new(Compact with { AllocationId = null }, connection => Task.Delay(Timeout.Infinite, connection.Stop));
         await using NbdClientDevice client = await server.ConnectAsync();
         List<BlockExtent> extents = [];
 

@@ -5,13 +5,12 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Client;
 
-/// <summary>What goes out on the wire, in which order, and in how many sends.</summary>
 public class RequestTests
 {
     private static readonly ScriptedExport Export = new() { CheckpointId = 8 };
 
     [Fact]
-    public async Task Changes_are_counted_by_the_time_they_took_and_nothing_else_is()
+    public async Task Only_changes_are_counted_in_the_latency_histogram()
     {
         List<ScriptedRequest> seen = [];
         await using ScriptedServer server = new(Export, connection => AnswerAllAsync(connection, seen));
@@ -31,7 +30,7 @@ public class RequestTests
     [InlineData(2, 2)]
     [InlineData(1024, 11)]
     [InlineData(1e12, LatencyBuckets.Count - 1)]
-    public void A_bucket_holds_what_is_below_its_bound_and_not_below_the_former(double microseconds, int expected) =>
+    public void A_bucket_includes_its_lower_bound_and_excludes_its_upper_bound(double microseconds, int expected) =>
         LatencyBuckets.IndexOf(microseconds).ShouldBe(expected);
 
     [Fact]
@@ -71,8 +70,9 @@ public class RequestTests
     [InlineData(RequestFlags.None, NbdCommandFlags.NoHole)]
     [InlineData(RequestFlags.MayUnmap, NbdCommandFlags.None)]
     [InlineData(RequestFlags.MayUnmap | RequestFlags.FastOnly, NbdCommandFlags.FastZero)]
-    [InlineData(RequestFlags.FastOnly | RequestFlags.ForceUnitAccess, NbdCommandFlags.NoHole | NbdCommandFlags.FastZero | NbdCommandFlags.Fua)]
-    public async Task Write_zeroes_says_on_the_wire_what_its_flags_mean(RequestFlags flags, NbdCommandFlags wire)
+    [InlineData(
+        RequestFlags.FastOnly | RequestFlags.ForceUnitAccess, NbdCommandFlags.NoHole | NbdCommandFlags.FastZero | NbdCommandFlags.Fua)]
+    public async Task Write_zeroes_flags_map_to_NBD_flags(RequestFlags flags, NbdCommandFlags wire)
     {
         List<ScriptedRequest> seen = [];
         await using ScriptedServer server = new(Export, connection => AnswerAllAsync(connection, seen));
@@ -191,7 +191,7 @@ public class RequestTests
     }
 
     [Fact]
-    public async Task More_requests_than_places_wait_in_order_without_blocking_their_caller()
+    public async Task Excess_requests_wait_in_order_without_blocking_their_caller()
     {
         List<ScriptedRequest> seen = [];
         TaskCompletionSource open = new();
@@ -255,7 +255,7 @@ public class RequestTests
     }
 
     [Fact]
-    public async Task An_answer_that_overtakes_its_payload_waits_until_the_payload_has_left()
+    public async Task An_early_reply_completes_a_write_only_after_its_payload_is_sent()
     {
         TaskCompletionSource answered = new();
         TaskCompletionSource open = new();
@@ -288,7 +288,7 @@ public class RequestTests
     }
 
     [Fact]
-    public async Task Disposing_says_DISC_and_answers_what_is_pending_with_Shutdown()
+    public async Task Disposing_sends_DISC_and_fails_pending_requests_with_Shutdown()
     {
         List<ScriptedRequest> seen = [];
         await using ScriptedServer server = new(Export, async connection =>
@@ -328,7 +328,7 @@ public class RequestTests
 
         (long callerBytes, long receiverBytes) = await MeasureAsync(client, requests: 10_000);
 
-        // One small object a request would be 240 KB and more; the bound leaves room for the runtime's own few.
+        // One small object per request would take at least 240 KB. The limit allows for the runtime's own allocations.
         callerBytes.ShouldBeLessThan(20_000);
         receiverBytes.ShouldBeLessThan(20_000);
     }
@@ -336,7 +336,7 @@ public class RequestTests
     /// <summary>Bytes that the submitting thread and the receive thread allocate.</summary>
     private static async Task<(long Caller, long Receiver)> MeasureAsync(NbdClientDevice client, int requests)
     {
-        // The receive thread's bytes are counted on it: a continuation runs there, unless its answer was too quick.
+        // Measure on the receive thread. A continuation runs there unless its request has already completed.
         await HopToReceiveThreadAsync(client).ConfigureAwait(false);
         long before = GC.GetAllocatedBytesForCurrentThread();
         long caller = await Task.Factory.StartNew(() => WriteAll(client, requests), TaskCreationOptions.LongRunning).ConfigureAwait(false);

@@ -7,7 +7,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Client;
 
-/// <summary>What a scripted server says in its handshake.</summary>
 internal sealed record ScriptedExport
 {
     public const NbdTransmissionFlags AllFlags = NbdTransmissionFlags.HasFlags | NbdTransmissionFlags.SendFlush
@@ -36,7 +35,7 @@ internal sealed record ScriptedExport
 internal sealed record ScriptedRequest(
     NbdCommandFlags Flags, NbdCommand Command, ulong Cookie, ulong Offset, ulong Length, byte[] Payload);
 
-/// <summary>An NBD server that does exactly what a test says, good or bad, on a unix socket; one script run a connection.</summary>
+/// <summary>An NBD server on a unix socket that runs the test's script for each connection.</summary>
 internal sealed class ScriptedServer : IAsyncDisposable
 {
     private readonly TempDirectory directory = new();
@@ -181,7 +180,7 @@ internal sealed class ScriptedConnection(NetworkStream stream, CancellationToken
     public Task SimpleReplyAsync(ScriptedRequest request, uint error = 0, params byte[] data) =>
         SendAsync([.. Big(NbdMagic.SimpleReply), .. Big(error), .. Big(request.Cookie), .. data]);
 
-    /// <param name="claimedLength">What the header says, where that is not the payload's length.</param>
+    /// <param name="claimedLength">Overrides the length in the header.</param>
     public Task ChunkAsync(ScriptedRequest request, NbdReplyType type, bool done, byte[] payload, ulong? claimedLength = null)
     {
         ulong length = claimedLength ?? (ulong)payload.Length;
@@ -199,7 +198,7 @@ internal sealed class ScriptedConnection(NetworkStream stream, CancellationToken
 
     public Task DoneAsync(ScriptedRequest request) => ChunkAsync(request, NbdReplyType.None, done: true, []);
 
-    /// <summary>The plain answer to whatever this is, in the negotiated form.</summary>
+    /// <summary>Sends a successful reply in the negotiated format.</summary>
     public Task AcceptAsync(ScriptedRequest request) => extended ? DoneAsync(request) : SimpleReplyAsync(request);
 
     public static byte[] Big(ushort value) => [(byte)(value >> 8), (byte)value];

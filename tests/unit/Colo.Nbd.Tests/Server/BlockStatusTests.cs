@@ -66,7 +66,7 @@ public sealed class BlockStatusTests
     }
 
     [Fact]
-    public async Task Block_status_of_nothing_past_the_end_or_without_a_context_is_invalid()
+    public async Task Block_status_is_invalid_if_empty_past_the_end_or_without_a_context()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(ThreeExtents());
         RawClient client = server.Open(structured: true, contexts: "base:allocation");
@@ -97,7 +97,8 @@ public sealed class BlockStatusTests
         List<(long, uint)> extents = [];
         for (int at = 4; at < chunk.Data.Length; at += 8)
         {
-            extents.Add((BinaryPrimitives.ReadUInt32BigEndian(chunk.Data.AsSpan(at)), BinaryPrimitives.ReadUInt32BigEndian(chunk.Data.AsSpan(at + 4))));
+            extents.Add((BinaryPrimitives.ReadUInt32BigEndian(chunk.Data.AsSpan(at)),
+                BinaryPrimitives.ReadUInt32BigEndian(chunk.Data.AsSpan(at + 4))));
         }
 
         return extents;

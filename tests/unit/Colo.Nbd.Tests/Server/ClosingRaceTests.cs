@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>An export is closed while a connection is just being opened: whoever closed it may rely on nobody being left.</summary>
+/// <summary>Closing an export must also stop connections that are in their handshake.</summary>
 public sealed class ClosingRaceTests
 {
     private const int Size = 1 << 20;
@@ -17,7 +17,7 @@ public sealed class ClosingRaceTests
     [InlineData(false, true)]
     [InlineData(true, false)]
     [InlineData(true, true)]
-    public async Task A_connection_whose_answer_is_being_written_is_cut_and_its_early_write_is_not_served(bool byExportName, bool close)
+    public async Task Closing_during_the_reply_to_GO_drops_the_connection_and_its_early_write(bool byExportName, bool close)
     {
         HeldDisk disk = new();
         NbdExport export = new("x", disk);
@@ -57,7 +57,7 @@ public sealed class ClosingRaceTests
     }
 
     [Fact]
-    public async Task A_client_that_leaves_before_its_answer_is_taken_off_the_list()
+    public async Task A_client_that_disconnects_before_the_reply_to_GO_is_unregistered()
     {
         HeldDisk disk = new();
         int disconnected = 0;
@@ -74,7 +74,7 @@ public sealed class ClosingRaceTests
     }
 
     [Fact]
-    public async Task However_a_close_falls_among_connecting_clients_no_request_follows_it()
+    public async Task No_request_follows_a_close_that_races_with_connecting_clients()
     {
         int opened = 0;
         for (int round = 0; round < 40; round++)
@@ -109,7 +109,7 @@ public sealed class ClosingRaceTests
         opened.ShouldBeGreaterThan(0); // else this proves nothing
     }
 
-    /// <summary>Connects and writes again and again, until the export is refused; how often it got in.</summary>
+    /// <summary>Connects and writes until the server rejects it. Returns the number of accepted connections.</summary>
     private static int WriteWhileServed(string path, Barrier together)
     {
         together.SignalAndWait();
@@ -137,12 +137,12 @@ public sealed class ClosingRaceTests
             }
             catch (IOException)
             {
-                // Cut: the next attempt is refused.
+                // Disconnected. The next attempt is rejected.
             }
         }
     }
 
-    /// <summary>Once held, whoever asks for its length (the answer to GO does) waits.</summary>
+    /// <summary>Can block reads of its length, which delays the reply to GO.</summary>
     private sealed class HeldDisk() : MemoryDisk(Size), IBlockDevice
     {
         private readonly TaskCompletionSource reached = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -170,7 +170,7 @@ public sealed class ClosingRaceTests
         public void LetGo() => let.SetResult();
     }
 
-    /// <summary>Counts the calls that come after its owner believes that none can.</summary>
+    /// <summary>Counts the calls after the export was closed.</summary>
     private sealed class SealedDisk() : MemoryDisk(Size), IBlockDevice
     {
         private int lateCalls;

@@ -5,7 +5,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>A new connection replaces the one before it.</summary>
 public sealed class ExclusiveAccessTests
 {
     private const int Size = 1 << 20;
@@ -40,7 +39,7 @@ public sealed class ExclusiveAccessTests
     }
 
     [Fact]
-    public async Task A_connection_that_does_not_take_over_is_cut_with_the_others()
+    public async Task A_connection_that_does_not_take_over_is_closed_by_a_takeover()
     {
         ExclusiveAccess access = new();
         NbdExport disk = new("disk", new MemoryDisk(Size)) { Access = access };

@@ -116,7 +116,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task Info_tells_size_flags_and_block_sizes()
+    public async Task Info_reports_size_flags_and_block_sizes()
     {
         DeviceCapabilities capabilities = new(MinimumBlockBytes: 512, PreferredBlockBytes: 65536);
         await using ServerFixture server = await ServerFixture.StartAsync(new MemoryDisk(1 << 20) { Capabilities = capabilities });
@@ -140,7 +140,8 @@ public sealed class HandshakeTests
         MemoryDisk disk = new(4096) { Capabilities = new(FlushCoversAll: !separate) };
         await using ServerFixture server = await ServerFixture.StartAsync(disk);
         byte[] export = server.Connect().Greet().Ask(NbdOption.Go, Bytes.InfoRequest(string.Empty))[0].Data;
-        ((NbdTransmissionFlags)BinaryPrimitives.ReadUInt16BigEndian(export.AsSpan(10)) & NbdTransmissionFlags.CanMultiConn).ShouldBe(expected);
+        ((NbdTransmissionFlags)BinaryPrimitives.ReadUInt16BigEndian(export.AsSpan(10)) & NbdTransmissionFlags.CanMultiConn)
+            .ShouldBe(expected);
     }
 
     [Fact]
@@ -235,7 +236,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task Export_name_of_nothing_closes_the_connection()
+    public async Task An_unknown_export_name_closes_the_connection()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(TwoExports());
         RawClient client = server.Connect().Greet();
@@ -244,7 +245,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task Structured_replies_cannot_be_agreed_on_twice_nor_behind_extended_headers()
+    public async Task Structured_replies_cannot_be_negotiated_twice_or_after_extended_headers()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(TwoExports());
         RawClient client = server.Connect().Greet();
@@ -296,7 +297,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task A_second_selection_replaces_the_first_even_where_it_fails()
+    public async Task A_second_selection_replaces_the_first_even_if_it_fails()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(TwoExports());
         RawClient client = server.Connect().Greet();
@@ -309,7 +310,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task A_peer_that_says_nothing_is_closed_when_the_time_for_the_handshake_is_over()
+    public async Task A_silent_peer_is_disconnected_after_the_handshake_timeout()
     {
         NbdServerOptions options = new() { HandshakeTimeout = TimeSpan.FromMilliseconds(200), BusyPoll = TimeSpan.Zero };
         await using ServerFixture server = await ServerFixture.StartAsync(new MemoryDisk(4096), options);

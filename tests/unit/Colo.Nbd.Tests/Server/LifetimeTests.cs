@@ -6,7 +6,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>Connections come, go, are cut and are drained.</summary>
 public sealed class LifetimeTests
 {
     private const int Size = 1 << 20;
@@ -33,7 +32,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task Disconnecting_an_export_cuts_its_connections_and_no_others()
+    public async Task Disconnecting_an_export_closes_only_its_connections()
     {
         NbdExport a = new("a", new MemoryDisk(Size));
         NbdExport b = new("b", new MemoryDisk(Size));
@@ -48,7 +47,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task Disconnecting_waits_until_the_device_has_let_go()
+    public async Task Disconnecting_waits_for_pending_requests()
     {
         TaskCompletionSource gate = new();
         TaskCompletionSource begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -83,7 +82,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task Stopping_answers_a_request_that_waits_and_ends_its_client_only_when_the_time_is_over()
+    public async Task Stopping_cancels_a_waiting_request_only_after_the_drain_timeout()
     {
         SharedDisk disk = new(Size);
         await using ServerFixture server = await ServerFixture.StartAsync(disk);
@@ -109,7 +108,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task Stopping_answers_what_was_begun_flushes_and_closes()
+    public async Task Stopping_completes_started_requests_flushes_and_closes()
     {
         TaskCompletionSource gate = new();
         TaskCompletionSource begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -137,7 +136,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task Stopping_cuts_what_is_not_drained_in_time()
+    public async Task Stopping_aborts_connections_that_do_not_drain_in_time()
     {
         TaskCompletionSource gate = new();
         TaskCompletionSource begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -189,7 +188,7 @@ public sealed class LifetimeTests
             random.NextBytes(noise);
             if (seed % 4 == 1)
             {
-                // Right magic, and nothing right behind it; kept off the data that is compared below.
+                // A valid magic followed by garbage. Avoid the range that is compared below.
                 Bytes.UInt32(NbdMagic.Request).CopyTo(noise, 0);
                 noise[Math.Min(noise.Length - 1, 16)] = 0xFF;
             }
@@ -232,12 +231,12 @@ public sealed class LifetimeTests
         await first.StartAsync();
         File.GetUnixFileMode(path).ShouldBe(UnixFileMode.UserRead | UnixFileMode.UserWrite);
         await using NbdServer second = new(options, new NbdExportTable());
-        (await Should.ThrowAsync<IOException>(() => second.StartAsync())).Message.ShouldContain("another process serves there");
+        (await Should.ThrowAsync<IOException>(() => second.StartAsync())).Message.ShouldContain("another process is listening");
         File.Exists(path).ShouldBeTrue();
     }
 
     [Fact]
-    public async Task A_port_is_one_servers_alone()
+    public async Task Two_servers_cannot_share_a_port()
     {
         await using NbdServer first = new(
             new NbdServerOptions { Listeners = [new NbdListener.Tcp(new(IPAddress.Loopback, 0))] }, new NbdExportTable());
@@ -248,7 +247,7 @@ public sealed class LifetimeTests
     }
 
     [Fact]
-    public async Task It_serves_on_tcp_and_says_on_which_port()
+    public async Task It_serves_on_tcp_and_reports_its_port()
     {
         NbdServerOptions options = new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] };
         await using NbdServer server = new(options, new NbdExportTable(new NbdExport("x", new MemoryDisk(Size))));

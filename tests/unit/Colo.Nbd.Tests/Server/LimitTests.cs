@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>What a hostile peer can take of a server on real sockets: a bounded part, and nobody else's.</summary>
+/// <summary>A hostile peer can use only bounded resources and cannot disturb other clients.</summary>
 public sealed class LimitTests : IDisposable
 {
     private static readonly IPAddress Attacker = IPAddress.Parse("127.0.0.2");
@@ -16,7 +16,7 @@ public sealed class LimitTests : IDisposable
     private readonly List<RawClient> clients = [];
 
     [Fact]
-    public async Task A_client_that_sends_a_byte_now_and_then_is_cut_at_the_end_of_its_time_and_others_are_served_meanwhile()
+    public async Task A_trickling_handshake_times_out_while_other_clients_are_served()
     {
         await using NbdServer server = await StartAsync(new() { HandshakeTimeout = TimeSpan.FromSeconds(2) });
         RawClient slow = Connect(server, Attacker);
@@ -33,9 +33,10 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
-    public async Task Half_open_connections_of_one_address_take_no_place_of_another()
+    public async Task Unfinished_handshakes_of_one_address_do_not_lock_out_other_clients()
     {
-        await using NbdServer server = await StartAsync(new() { Connections = new(12), MaxHandshakesPerAddress = 4, HandshakeTimeout = TimeSpan.FromMinutes(1) });
+        await using NbdServer server =
+            await StartAsync(new() { Connections = new(12), MaxHandshakesPerAddress = 4, HandshakeTimeout = TimeSpan.FromMinutes(1) });
         for (int i = 0; i < 100; i++)
         {
             Connect(server, Attacker); // says nothing
@@ -49,12 +50,12 @@ public sealed class LimitTests : IDisposable
             Open(server, Honest).ReadDisk(0, 512).Length.ShouldBe(512);
         }
 
-        // Whoever went through its handshake no longer counts: an address may have more connections than it may have half-open ones.
+        // Finished handshakes do not count towards the limit per address.
         server.ConnectionCount.ShouldBe(12);
     }
 
     [Fact]
-    public async Task Places_of_half_open_connections_are_free_again_when_they_end()
+    public async Task Ended_handshakes_do_not_count_towards_the_limit()
     {
         await using NbdServer server = await StartAsync(new() { MaxHandshakesPerAddress = 2 });
         for (int round = 0; round < 10; round++)
@@ -70,7 +71,7 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
-    public async Task One_export_takes_as_many_connections_as_it_may_and_the_next_is_told_why()
+    public async Task A_connection_above_the_limit_of_its_export_is_refused_with_a_reason()
     {
         NbdExport one = new("one", new RecordingDisk());
         NbdExport other = new("other", new RecordingDisk());
@@ -80,7 +81,7 @@ public sealed class LimitTests : IDisposable
         RawClient fourth = Connect(server, Honest).Greet();
         OptionAnswer refusal = fourth.Ask(NbdOption.Go, Bytes.InfoRequest("one", 3))[^1];
         refusal.Reply.ShouldBe(NbdOptionReply.ErrorPolicy);
-        refusal.Text.ShouldContain("as many connections as it may");
+        refusal.Text.ShouldContain("connection limit");
         fourth.Go("other").ReadDisk(0, 512).Length.ShouldBe(512);
 
         three[0].Dispose();
@@ -89,7 +90,7 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
-    public async Task If_all_places_are_taken_each_export_still_gets_two_and_only_the_largest_gives_them_up()
+    public async Task At_the_limit_an_export_gets_two_connections_by_evicting_from_the_largest()
     {
         ConnectionLimit limit = new(8);
         await using NbdServer greedy = await StartAsync(new() { Connections = limit });
@@ -109,7 +110,7 @@ public sealed class LimitTests : IDisposable
     [Fact]
     public async Task Silent_connections_from_many_addresses_take_a_bounded_number_of_threads()
     {
-        HandshakeLimit limit = new(most: 8);
+        HandshakeLimit limit = new(maxCount: 8);
         await using NbdServer server = await StartAsync(new() { Handshakes = limit, HandshakeTimeout = TimeSpan.FromMinutes(1) });
         for (int i = 0; i < 50; i++)
         {
@@ -121,7 +122,7 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
-    public async Task A_client_that_never_reads_its_replies_costs_a_bounded_number_of_bytes_is_cut_and_disturbs_nobody()
+    public async Task A_client_that_never_reads_uses_bounded_memory_and_is_disconnected()
     {
         const int readBytes = 1 << 20;
         const int asked = 4096;
@@ -140,7 +141,7 @@ public sealed class LimitTests : IDisposable
             }
             catch (IOException)
             {
-                // Cut while it still asked.
+                // The server disconnected it.
             }
         });
 
@@ -154,14 +155,14 @@ public sealed class LimitTests : IDisposable
             "it is cut, and the other one was served all the while");
         await asking;
 
-        // What the socket's two buffers took, and what may wait in memory: never all that was asked for.
+        // Only the socket buffers and MaxBytesInFlight can fill up.
         long served = disk.Calls.Count(c => c.Length == readBytes);
         served.ShouldBeLessThan((options.MaxBytesInFlight / readBytes) + 64);
         honest.ReadDisk(0, 512).Length.ShouldBe(512);
     }
 
     [Fact]
-    public async Task A_client_that_leaves_its_last_replies_in_the_network_is_cut_when_another_one_comes()
+    public async Task A_client_with_unread_replies_is_disconnected_when_another_one_connects()
     {
         await using NbdServer server = await StartAsync(new() { SendStall = TimeSpan.FromSeconds(1) }, new RecordingDisk(4 << 20));
         RawClient silent = Open(server, Attacker);
@@ -220,7 +221,7 @@ public sealed class LimitTests : IDisposable
 
     private RawClient Open(NbdServer server, IPAddress from) => Connect(server, from).Greet().Go();
 
-    /// <summary>An option of 64 KiB, a byte at a time; ends when nobody listens any more.</summary>
+    /// <summary>Sends a 64 KiB option byte by byte until the server disconnects.</summary>
     private static async Task TrickleAsync(RawClient client)
     {
         byte[] words = [0, 0, 0, 3, .. Bytes.UInt64(NbdMagic.Option), .. Bytes.UInt32((uint)NbdOption.List), 0, 0, 255, 255];
@@ -234,7 +235,7 @@ public sealed class LimitTests : IDisposable
         }
         catch (IOException)
         {
-            // Cut.
+            // The server disconnected it.
         }
     }
 

@@ -56,7 +56,8 @@ public sealed class PendingTests
         await using ServerFixture server = await ServerFixture.StartAsync(disk);
         RawClient client = server.Open(structured: true);
         const int count = 100;
-        client.Send([.. Enumerable.Range(0, count).SelectMany(i => Bytes.Request(false, NbdCommand.Read, (ulong)i, (ulong)i * 4096, 4096))]);
+        client.Send(
+            [.. Enumerable.Range(0, count).SelectMany(i => Bytes.Request(false, NbdCommand.Read, (ulong)i, (ulong)i * 4096, 4096))]);
         await Eventually.TrueAsync(() => gates.Count == count, "all requests are with the device");
         using (IoBatch.Begin())
         {
@@ -102,7 +103,7 @@ public sealed class PendingTests
     }
 
     [Fact]
-    public async Task No_more_requests_than_allowed_are_with_the_device_at_once()
+    public async Task The_number_of_pending_requests_is_limited()
     {
         using SemaphoreSlim gate = new(0);
         int started = 0;
@@ -216,7 +217,7 @@ public sealed class PendingTests
 
         await Eventually.TrueAsync(() => gates.Count == count, "all reads are with the device");
 
-        // This thread stands for the device's: SetResult runs the server's continuation and must come back although nobody reads.
+        // This thread acts as the device. SetResult runs the server's continuation and must return although the client does not read.
         Task completing = Task.Run(() =>
         {
             foreach (TaskCompletionSource gate in gates)

@@ -6,7 +6,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>One option reply as it came.</summary>
 internal sealed record OptionAnswer(NbdOption Option, NbdOptionReply Reply, byte[] Data)
 {
     public string Text => Encoding.UTF8.GetString(Data);
@@ -15,7 +14,7 @@ internal sealed record OptionAnswer(NbdOption Option, NbdOptionReply Reply, byte
 /// <summary>One reply chunk as it came; Error is the errno of a simple reply or an error chunk.</summary>
 internal sealed record Chunk(NbdReplyType Type, bool Done, ulong Cookie, ulong Offset, uint Error, byte[] Data);
 
-/// <summary>Bytes, spelled by hand: a client that can also be wrong. Every wait is bounded.</summary>
+/// <summary>A client that encodes its messages by hand, so that it can violate the protocol. Every wait has a timeout.</summary>
 internal sealed class RawClient : IDisposable
 {
     private const int TimeoutMilliseconds = 30_000;
@@ -33,8 +32,7 @@ internal sealed class RawClient : IDisposable
         Stream = new NetworkStream(socket, ownsSocket: true);
     }
 
-    /// <param name="server">Where it listens.</param>
-    /// <param name="from">One of this machine's own addresses: another client than those of 127.0.0.1.</param>
+    /// <param name="from">A loopback address, to appear as a different client.</param>
     public RawClient(IPEndPoint server, IPAddress from)
     {
         socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
@@ -55,7 +53,6 @@ internal sealed class RawClient : IDisposable
 
     public bool Structured { get; set; }
 
-    /// <summary>Reads the greeting and answers it.</summary>
     public RawClient Greet(uint clientFlags = 3)
     {
         byte[] greeting = Read(18);
@@ -164,7 +161,7 @@ internal sealed class RawClient : IDisposable
         return chunk.Data;
     }
 
-    /// <param name="simpleDataBytes">What follows a simple reply without error: a simple reply does not say.</param>
+    /// <param name="simpleDataBytes">The payload length of a successful simple reply, whose header has none.</param>
     public Chunk ReadChunk(int simpleDataBytes)
     {
         if (!Structured)
@@ -240,7 +237,6 @@ internal sealed class RawClient : IDisposable
     public void Dispose() => Stream.Dispose();
 }
 
-/// <summary>Big-endian spelling.</summary>
 internal static class Bytes
 {
     public static byte[] UInt16(ushort value) => [(byte)(value >> 8), (byte)value];

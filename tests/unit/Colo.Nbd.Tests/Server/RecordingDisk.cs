@@ -4,7 +4,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>What the server asked of the device.</summary>
 internal sealed record DeviceCall(string Operation, long Offset, long Length, RequestFlags Flags);
 
 /// <summary>A memory disk that remembers each call with its flags and answers extents from a list.</summary>
@@ -77,7 +76,7 @@ internal sealed class RecordingDisk(MemoryDisk inner) : IBlockDevice
     public ValueTask DisposeAsync() => Inner.DisposeAsync();
 }
 
-/// <summary>A disk of any stated length that holds nothing: for lengths that no memory has.</summary>
+/// <summary>A disk without storage, for very large sizes.</summary>
 internal sealed class VoidDisk(long lengthBytes) : IBlockDevice
 {
     public ConcurrentQueue<DeviceCall> Calls { get; } = new();

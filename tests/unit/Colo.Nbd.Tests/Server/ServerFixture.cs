@@ -4,7 +4,6 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>A running server on a unix socket, and clients to it.</summary>
 internal sealed class ServerFixture : IAsyncDisposable
 {
     private readonly TempDirectory directory = new();

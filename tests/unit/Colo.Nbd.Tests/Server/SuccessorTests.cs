@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>A client is killed with requests under way, and another one uses the same export.</summary>
+/// <summary>A client is killed with requests in flight, and another one uses the same export.</summary>
 public sealed class SuccessorTests
 {
     private const int Size = 1 << 20;
@@ -16,7 +16,7 @@ public sealed class SuccessorTests
     [Fact]
     public async Task The_first_request_of_a_new_client_waits_for_those_of_one_that_was_killed()
     {
-        await using Scene scene = await Scene.StartAsync(maxRequestsInFlight: 256);
+        await using Fixture scene = await Fixture.StartAsync(maxRequestsInFlight: 256);
         scene.Former.Request(NbdCommand.Write, 1, 0, 512, payload: Old);
         await scene.Begun.Task;
         RawClient next = await scene.KillFormerAndWriteAsync(offset: 0);
@@ -25,9 +25,9 @@ public sealed class SuccessorTests
     }
 
     [Fact]
-    public async Task What_a_killed_client_had_sent_and_the_server_had_not_begun_is_dropped()
+    public async Task Unstarted_requests_of_a_killed_client_are_dropped()
     {
-        await using Scene scene = await Scene.StartAsync(maxRequestsInFlight: 1);
+        await using Fixture scene = await Fixture.StartAsync(maxRequestsInFlight: 1);
         scene.Former.Request(NbdCommand.Write, 1, 0, 512, payload: Old);
         scene.Former.Request(NbdCommand.Write, 2, 512, 512, payload: Old);
         scene.Former.Request(NbdCommand.Write, 3, 1024, 512, payload: Old);
@@ -37,14 +37,14 @@ public sealed class SuccessorTests
         scene.ShouldHold(1024, new byte[512]);
     }
 
-    /// <summary>A disk that holds the first write until it is told to go on, and a client that has opened it.</summary>
-    private sealed class Scene : IAsyncDisposable
+    /// <summary>A disk that blocks its first write until released, and a connected client.</summary>
+    private sealed class Fixture : IAsyncDisposable
     {
         private readonly TaskCompletionSource goOn = new();
-        private readonly SeenThreads threads = new();
+        private readonly RecordingThreads threads = new();
         private ServerFixture server = null!;
 
-        private Scene() => Disk = new(Size)
+        private Fixture() => Disk = new(Size)
         {
             Gate = (op, offset) => op == "write" && offset == 0 && Begun.TrySetResult() ? goOn.Task : Task.CompletedTask,
         };
@@ -55,22 +55,24 @@ public sealed class SuccessorTests
 
         public RawClient Former { get; private set; } = null!;
 
-        public static async Task<Scene> StartAsync(int maxRequestsInFlight)
+        public static async Task<Fixture> StartAsync(int maxRequestsInFlight)
         {
-            Scene scene = new();
-            NbdServerOptions options = new() { BusyPoll = TimeSpan.Zero, MaxRequestsInFlight = maxRequestsInFlight, Threads = scene.threads };
+            Fixture scene = new();
+            NbdServerOptions options =
+                new() { BusyPoll = TimeSpan.Zero, MaxRequestsInFlight = maxRequestsInFlight, Threads = scene.threads };
             scene.server = await ServerFixture.StartAsync(scene.Disk, options);
             scene.Former = scene.server.Open();
             return scene;
         }
 
-        /// <summary>The disk goes on as soon as the new client has its answer (it should not) or waits for the former one.</summary>
+        /// <summary>Releases the disk when the new client waits for the old one, or wrongly gets its reply.</summary>
         public async Task<RawClient> KillFormerAndWriteAsync(int offset)
         {
             Former.Dispose();
             RawClient next = server.Open();
             next.Request(NbdCommand.Write, 9, (ulong)offset, 512, payload: New);
-            await Eventually.TrueAsync(() => next.Socket.Available > 0 || threads.Waiting.Count == 2, "the new client's write is answered or waits");
+            await Eventually.TrueAsync(
+                () => next.Socket.Available > 0 || threads.Waiting.Count == 2, "the new client's write is answered or waits");
             goOn.SetResult();
             next.ReadChunk(0).ShouldBeEquivalentTo(new Chunk(NbdReplyType.None, true, 9, 0, 0, []));
             await Eventually.TrueAsync(() => server.Server.ConnectionCount == 1, "the former connection has ended");
@@ -82,8 +84,8 @@ public sealed class SuccessorTests
         public async ValueTask DisposeAsync() => await server.DisposeAsync();
     }
 
-    /// <summary>Tells what the connections' threads have waited for so far: a connection for its requests, or one connection for another.</summary>
-    private sealed class SeenThreads : ConnectionThreads
+    /// <summary>Records whether connection threads have waited for their requests or for another connection.</summary>
+    private sealed class RecordingThreads : ConnectionThreads
     {
         public ConcurrentDictionary<object, bool> Waiting { get; } = new(ReferenceEqualityComparer.Instance);
 

@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>An authority of one test's own, a server certificate for localhost, and client certificates under any name.</summary>
+/// <summary>A private CA, a server certificate for localhost, and client certificates.</summary>
 internal sealed class TestPki
 {
     private const string ServerAuthentication = "1.3.6.1.5.5.7.3.1";
@@ -45,7 +45,8 @@ internal sealed class TestPki
         request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(usage)], false));
         byte[] serial = RandomNumberGenerator.GetBytes(8);
         serial[0] &= 0x7F;
-        using X509Certificate2 bare = request.Create(Authority, DateTimeOffset.UtcNow.AddHours(-1), DateTimeOffset.UtcNow.AddDays(20), serial);
+        using X509Certificate2 bare =
+            request.Create(Authority, DateTimeOffset.UtcNow.AddHours(-1), DateTimeOffset.UtcNow.AddDays(20), serial);
         using X509Certificate2 withKey = bare.CopyWithPrivateKey(key);
         return X509CertificateLoader.LoadPkcs12(withKey.Export(X509ContentType.Pkcs12), null, X509KeyStorageFlags.Exportable);
     }

@@ -74,7 +74,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task What_was_agreed_before_tls_is_forgotten_behind_it()
+    public async Task Options_negotiated_before_tls_are_discarded()
     {
         TestPki pki = TestPki.New();
         await using ServerFixture server = await StartAsync(NbdTlsMode.Allowed, pki);
@@ -89,7 +89,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Plaintext_injected_behind_starttls_is_never_acted_upon()
+    public async Task Plaintext_injected_after_starttls_has_no_effect()
     {
         TestPki pki = TestPki.New();
         PeerRecorder exports = new(new MemoryDisk(Size));
@@ -109,7 +109,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Where_tls_is_allowed_a_client_may_go_without()
+    public async Task A_client_may_skip_optional_tls()
     {
         await using ServerFixture server = await StartAsync(NbdTlsMode.Allowed, TestPki.New());
         server.Connect().Greet().Go().ReadDisk(0, 512).Length.ShouldBe(512);

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Nbd.Tests.Server;
 
-/// <summary>The session driven by hand, without a thread or a socket: as a simulator drives it.</summary>
+/// <summary>Drives the session without a thread or socket.</summary>
 public sealed class TransmissionSessionTests
 {
     private const int Size = 1 << 20;
@@ -17,7 +17,7 @@ public sealed class TransmissionSessionTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void However_the_bytes_are_cut_the_replies_are_the_same(int seed)
+    public void Replies_do_not_depend_on_how_the_input_is_fragmented(int seed)
     {
         foreach (bool extended in (bool[])[false, true])
         {
@@ -34,7 +34,8 @@ public sealed class TransmissionSessionTests
     public void A_burst_leaves_in_one_send()
     {
         CountingStream stream = new();
-        Drive([.. Enumerable.Range(0, 32).SelectMany(i => Bytes.Request(false, NbdCommand.Read, (ulong)i, 0, 4096))], false, _ => int.MaxValue, stream);
+        Drive([.. Enumerable.Range(0, 32).SelectMany(i => Bytes.Request(false, NbdCommand.Read, (ulong)i, 0, 4096))], false,
+            _ => int.MaxValue, stream);
         stream.Writes.ShouldBe(1);
         stream.Length.ShouldBe(32 * (20 + 8 + 4096));
     }

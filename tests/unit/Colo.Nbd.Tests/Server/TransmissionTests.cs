@@ -46,7 +46,7 @@ public sealed class TransmissionTests
 
     [Theory]
     [MemberData(nameof(Framings))]
-    public async Task Past_the_end_writing_has_no_space_and_the_rest_is_invalid(string framing)
+    public async Task Past_the_end_writes_fail_with_ENOSPC_and_other_requests_with_EINVAL(string framing)
     {
         RecordingDisk disk = new(Size);
         await using ServerFixture server = await ServerFixture.StartAsync(disk);
@@ -181,7 +181,8 @@ public sealed class TransmissionTests
         client.Error(NbdCommand.WriteZeroes, 0, 512).ShouldBe(0u);
         client.Error(NbdCommand.WriteZeroes, 0, 512, NbdCommandFlags.NoHole).ShouldBe(0u);
         client.Error(NbdCommand.WriteZeroes, 0, 512, NbdCommandFlags.FastZero).ShouldBe(0u);
-        disk.Calls.Select(call => call.Flags).ShouldBe([RequestFlags.MayUnmap, RequestFlags.None, RequestFlags.MayUnmap | RequestFlags.FastOnly]);
+        disk.Calls.Select(call => call.Flags)
+            .ShouldBe([RequestFlags.MayUnmap, RequestFlags.None, RequestFlags.MayUnmap | RequestFlags.FastOnly]);
     }
 
     [Fact]
@@ -289,7 +290,7 @@ public sealed class TransmissionTests
     }
 
     [Fact]
-    public async Task Something_that_is_no_request_closes_the_connection()
+    public async Task An_invalid_request_magic_closes_the_connection()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(new MemoryDisk(Size));
         RawClient client = server.Open();
@@ -301,7 +302,7 @@ public sealed class TransmissionTests
     }
 
     [Fact]
-    public async Task With_extended_headers_a_payload_where_none_belongs_is_drained_and_invalid()
+    public async Task With_extended_headers_an_unexpected_payload_is_drained_and_invalid()
     {
         await using ServerFixture server = await ServerFixture.StartAsync(new MemoryDisk(Size));
         RawClient client = server.Open(extended: true);

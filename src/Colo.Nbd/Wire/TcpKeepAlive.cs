@@ -2,13 +2,15 @@ using System.Net.Sockets;
 
 namespace Colo.Nbd.Wire;
 
-/// <summary>Lets the kernel end a TCP connection whose peer's machine does not answer any more, also while nothing is sent.</summary>
-internal static class TcpSilence
+/// <summary>Makes the kernel close a TCP connection whose peer is unreachable, even if the connection is idle.</summary>
+internal static class TcpKeepAlive
 {
     /// <summary>The kernel counts probes in whole seconds.</summary>
     public static readonly TimeSpan Shortest = TimeSpan.FromSeconds(2);
 
-    /// <summary>tcp(7), TCP_USER_TIMEOUT: how long sent data and probes may stay without an acknowledgement. .NET has no name for it.</summary>
+    /// <summary>
+    /// tcp(7), TCP_USER_TIMEOUT: how long sent data and probes may stay without an acknowledgement. .NET has no name for it.
+    /// </summary>
     private const int UserTimeout = 18;
 
     /// <summary>Sends a probe each second. The kernel checks the limit when a probe is due; half a second less makes sure that it acts at
