@@ -13,7 +13,7 @@ public sealed class AgentIdentityTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
-    public void It_is_the_same_over_restarts_and_another_on_other_disks()
+    public void The_storage_ID_survives_restarts_and_differs_on_other_disks()
     {
         AgentIdentity first = Open();
         Open().Storage.ShouldBe(first.Storage);
@@ -23,7 +23,7 @@ public sealed class AgentIdentityTests : IDisposable
     }
 
     [Fact]
-    public void One_that_is_torn_or_rotten_is_no_identity_and_is_not_overwritten()
+    public void A_damaged_ID_file_is_neither_used_nor_overwritten()
     {
         string first = Open().Storage;
         byte[] good = File.ReadAllBytes(IdentityPath);

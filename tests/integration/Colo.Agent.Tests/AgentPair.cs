@@ -4,7 +4,7 @@ using Colo.Testing.Disks;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>Two agents, a and b, one arbiter directory, and the steps of a control plane in short.</summary>
+/// <summary>Two agents, a and b, with a shared record directory. The methods perform the steps of a control plane.</summary>
 public sealed class AgentPair : IAsyncDisposable
 {
     public const long SizeBytes = 16 << 20;
@@ -19,7 +19,7 @@ public sealed class AgentPair : IAsyncDisposable
 
     public AgentUnderTest B { get; private set; } = null!;
 
-    /// <summary>Below its pool, where it was started so.</summary>
+    /// <summary>The device under its pool, if the pair was started with one.</summary>
     public FaultyDisk? DiskOfA { get; private set; }
 
     public FaultyDisk? DiskOfB { get; private set; }
@@ -99,7 +99,7 @@ public sealed class AgentPair : IAsyncDisposable
         Buffer = new Contracts.Buffer { LimitBytes = bufferBytes },
     };
 
-    /// <summary>The record's swap that a control plane makes before it promotes b.</summary>
+    /// <summary>Changes the record as the control plane does before it promotes b.</summary>
     public long RecordTakeover(string uid, SecondaryState former = SecondaryState.Stale)
     {
         VolumeRecord current = Record(uid);
@@ -129,7 +129,7 @@ public sealed class AgentPair : IAsyncDisposable
     }
 }
 
-/// <summary>What a guest does, by clients that nobody here wrote.</summary>
+/// <summary>Guest I/O through third-party clients.</summary>
 public static class Guest
 {
     public static Task<ToolResult> IoAsync(string uri, params string[] commands) =>
@@ -138,7 +138,7 @@ public static class Guest
     public static async Task WriteAsync(string uri, byte pattern, string offset, string length) =>
         (await IoAsync(uri, $"write -P {pattern} {offset} {length}", "flush")).EnsureSuccess().ShouldContain("wrote ");
 
-    /// <summary>qemu-io says "Pattern verification failed" and ends with 1 where a byte differs.</summary>
+    /// <summary>qemu-io prints "Pattern verification failed" and exits with 1 if a byte differs.</summary>
     public static async Task ExpectAsync(string uri, byte pattern, string offset, string length)
     {
         // -r: opened for writing, qemu-io would flush when it closes, and a flush is held wherever a write is.
@@ -146,7 +146,7 @@ public static class Guest
         read.EnsureSuccess().ShouldNotContain("verification failed");
     }
 
-    /// <summary>Of a disk file that an agent has open and locked; the caller knows that nothing is being written.</summary>
+    /// <summary>Works on a disk that an agent has locked. No write may be in flight.</summary>
     public static async Task ExpectDiskAsync(string path, byte pattern, string offset, string length)
     {
         ToolResult read = await Tool.RunAsync("qemu-io", "-r", "--image-opts", "-c", $"read -P {pattern} {offset} {length}", Unlocked(path));

@@ -6,7 +6,7 @@ using Grpc.Net.Client;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>A real colo-agent process of one node, under a directory of the test's own; restarts keep the directory.</summary>
+/// <summary>A real colo-agent process in a test directory. Restarts keep the directory.</summary>
 public sealed class AgentUnderTest : IAsyncDisposable
 {
 
@@ -86,7 +86,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Both, or neither: where one does not start, the other is not left behind.</summary>
+    /// <summary>Starts both agents. If one fails to start, the other is stopped.</summary>
     public static async Task<(AgentUnderTest A, AgentUnderTest B)> BothAsync(Task<AgentUnderTest> a, Task<AgentUnderTest> b)
     {
         try
@@ -163,7 +163,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
         return (await process!.WaitAsync()).ExitCode;
     }
 
-    /// <summary>Of a process that ends by itself.</summary>
+    /// <summary>Waits for a process that exits by itself.</summary>
     public async Task<int> WaitForExitAsync() => (await process!.WaitAsync()).ExitCode;
 
     public async Task SignalAsync(string signal) =>

@@ -4,14 +4,14 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>What a secondary keeps beside its disk, and where.</summary>
+/// <summary>The checkpoint buffers of a secondary, in memory and on disk.</summary>
 public sealed class BufferTests
 {
-    /// <summary>Of two images without content.</summary>
+    /// <summary>The size of two empty images.</summary>
     private const long LargestEmptyBuffer = 2 << 20;
 
     [Fact]
-    public async Task A_secondary_without_checkpoints_saves_nothing_before_a_write_and_gives_the_latest_one()
+    public async Task A_secondary_without_checkpoints_buffers_nothing_and_fails_over_to_the_latest_write()
     {
         await using AgentPair pair = await StartAsync();
         const string uid = "latest";
@@ -33,7 +33,7 @@ public sealed class BufferTests
     }
 
     [Fact]
-    public async Task A_copy_without_checkpoints_that_rejoins_equal_is_complete_at_once()
+    public async Task An_equal_copy_without_checkpoints_is_in_sync_as_soon_as_it_rejoins()
     {
         await using AgentPair pair = await StartAsync();
         string uid = await pair.CreateAsync("rejoined");
@@ -87,7 +87,7 @@ public sealed class BufferTests
         node.BufferMemoryBytes.ShouldBe(SmallMemory.SizeBytes);
         node.BufferMemoryReservedBytes.ShouldBe(SmallMemory.SizeBytes / 3 * 2);
 
-        // What is deleted makes room for the next one.
+        // Deleting a volume frees its memory for the next one.
         new VolumeRecordFile(pair.ArbiterDirectory, "first").Delete();
         await pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref("first", 1), VolumeDeleted = true });
         await pair.CreateAsync("third", RecoveryPoint.LastCheckpoint, bufferBytes: SmallMemory.SizeBytes / 3 * 2);
@@ -95,7 +95,7 @@ public sealed class BufferTests
     }
 
     [Fact]
-    public async Task A_memory_that_others_filled_is_a_full_buffer_and_costs_no_volume_its_secondary()
+    public async Task A_tmpfs_that_others_filled_acts_as_a_full_buffer_and_degrades_no_volume()
     {
         await using SmallMemory memory = await SmallMemory.MountAsync();
         await using AgentPair pair = await StartAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
@@ -110,7 +110,7 @@ public sealed class BufferTests
         secondary.Connected.ShouldBeTrue();
         secondary.CheckpointWanted.ShouldBeTrue();
 
-        // The next checkpoint needs no room, and is whole again.
+        // The next checkpoint needs no free space, and is valid again.
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
         await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0x33, "4M", "1M");
     }

@@ -5,7 +5,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>What each call refuses, and how it says so. One pair for all; each test has its own volume.</summary>
+/// <summary>How each call rejects bad requests. The tests share one pair, and each has its own volume.</summary>
 public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
 {
     private AgentPair Pair => fixture.Pair;
@@ -13,7 +13,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     private AgentUnderTest A => fixture.Pair.A;
 
     [Fact]
-    public async Task Prepare_creates_once_and_adopts_then()
+    public async Task Prepare_creates_a_replica_once_and_then_reuses_it()
     {
         Pair.CreateRecord("create");
         (await A.Client.PrepareAsync(Request("create", 1, Role.Primary))).Created.ShouldBeTrue();
@@ -133,7 +133,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Calls_for_the_other_role_are_refused_by_name()
+    public async Task Calls_for_the_other_role_are_refused_with_the_reason()
     {
         string uid = await Pair.CreateAsync("roles");
         Status refused = await RefusedAsync(Pair.B.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1) }));
@@ -152,7 +152,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_start_without_a_peer_that_answers_is_unavailable_and_may_be_repeated()
+    public async Task Start_with_an_unreachable_peer_is_unavailable_and_can_be_retried()
     {
         Pair.CreateRecord("no-peer");
         await A.Client.PrepareAsync(Request("no-peer", 1, Role.Primary));
@@ -172,7 +172,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Release_keeps_the_data_and_Prepare_takes_it_back()
+    public async Task Release_keeps_the_data_and_Prepare_reopens_it()
     {
         Pair.CreateRecord("release");
         await A.Client.PrepareAsync(Request("release", 1, Role.Primary));
@@ -184,7 +184,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task What_must_exist_may_have_been_released_by_a_switchover_that_was_given_up()
+    public async Task MustExist_accepts_a_replica_that_an_abandoned_switchover_released()
     {
         Pair.CreateRecord("given-up");
         PrepareRequest existing = Request("given-up", 1, Role.Primary);
@@ -218,7 +218,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         await using RunningTool guest = RunningTool.Start("qemu-io", ["-f", "raw", "-c", "write -P 7 0 64k", "-c", "sleep 600000", A.GuestUri(uid)]);
         await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).Io.Write.Requests > 0, "the guest is connected");
 
-        // As an older control plane asks, and as this one does for what the record does not name.
+        // The requests of an older control plane, and of the current one for a replica that the record does not name.
         Status older = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) }));
         Status leftover = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = 100 }));
 

@@ -16,7 +16,7 @@ public sealed class EpochStoreTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
-    public async Task A_record_counts_under_its_own_boot_and_a_finished_failover_under_any()
+    public async Task A_record_is_valid_only_in_its_own_boot_unless_it_is_a_finished_failover()
     {
         await Store("one").CommitAsync(new(7, EpochPhase.Committing));
         Store("one").Read().ShouldBe(new(7, EpochPhase.Committing));
@@ -36,11 +36,11 @@ public sealed class EpochStoreTests : IDisposable
     }
 
     [Fact]
-    public async Task A_torn_or_changed_record_is_an_error_and_not_nothing()
+    public async Task A_torn_or_modified_record_is_an_error()
     {
         await Store("one").CommitAsync(new(7, EpochPhase.Replicating));
 
-        // Behind it is room for a longer one.
+        // The rest of the slot is unused.
         byte[] good = (await File.ReadAllBytesAsync(RecordPath)).AsSpan().TrimEnd((byte)0).ToArray();
         for (int length = 0; length < good.Length; length++)
         {
@@ -58,7 +58,7 @@ public sealed class EpochStoreTests : IDisposable
     }
 
     [Fact]
-    public void A_record_of_an_agent_that_knew_no_checksum_is_read_and_rewritten()
+    public void An_older_record_without_a_checksum_is_read_and_rewritten()
     {
         Directory.CreateDirectory(Buffers);
         File.WriteAllText(RecordPath, "12 Replicating one\n");
@@ -70,7 +70,7 @@ public sealed class EpochStoreTests : IDisposable
     [Theory]
     [InlineData("hidden-7.qcow2")]
     [InlineData("active-7.qcow2")]
-    public async Task A_damaged_buffer_is_refused_by_name_with_what_is_allowed(string name)
+    public async Task A_damaged_buffer_is_refused_with_its_name_and_the_remedy(string name)
     {
         await RawFile.Create(directory.File("disk.raw"), 1 << 20).DisposeAsync();
         EpochStore store = Store("one");
@@ -90,7 +90,7 @@ public sealed class EpochStoreTests : IDisposable
     [InlineData("hidden-7.qcow2", false)]
     [InlineData("active-7.qcow2", false)]
     [InlineData("active-7.qcow2", true)]
-    public async Task A_pair_whose_files_are_not_under_their_names_is_not_recorded(string name, bool isReplaced)
+    public async Task A_pair_whose_files_were_removed_or_replaced_is_not_recorded(string name, bool isReplaced)
     {
         await RawFile.Create(directory.File("disk.raw"), 1 << 20).DisposeAsync();
         EpochStore store = Store("one");
@@ -113,7 +113,7 @@ public sealed class EpochStoreTests : IDisposable
     }
 
     [Fact]
-    public async Task What_was_cleared_is_nothing_even_where_it_was_damaged()
+    public async Task Clear_also_removes_damaged_files()
     {
         await Store("one").CommitAsync(new(7, EpochPhase.Done));
         await File.WriteAllTextAsync(RecordPath, "?");

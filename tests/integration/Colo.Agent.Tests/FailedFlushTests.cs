@@ -5,7 +5,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>A disk that failed a flush is well again: what a file answered before is not believed, and the replica serves again without a
+/// <summary>A disk recovers from a failed flush. Earlier writes are not trusted, and the replica serves again without a
 /// restart of its agent.</summary>
 public class FailedFlushTests
 {
@@ -32,7 +32,7 @@ public class FailedFlushTests
     }
 
     [Fact]
-    public async Task A_copy_whose_disk_failed_a_flush_while_it_was_being_filled_lets_go_of_its_files_and_is_filled_once_the_disk_is_well()
+    public async Task A_copy_whose_flush_failed_during_a_resync_reopens_its_files_and_is_resynced_when_the_disk_recovers()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         const string uid = "filled";

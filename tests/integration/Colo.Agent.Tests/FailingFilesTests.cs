@@ -5,7 +5,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>System calls on one path fail, as strace has them fail: told as what it is, by the file's name; no other volume suffers.</summary>
+/// <summary>strace makes system calls on one path fail. The error names the file, and other volumes are not affected.</summary>
 public sealed class FailingFilesTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
@@ -13,7 +13,7 @@ public sealed class FailingFilesTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
-    public async Task A_state_file_whose_directory_cannot_be_synced_is_an_IO_error_and_no_loss_and_the_call_may_be_made_again()
+    public async Task A_failed_sync_of_the_state_directory_is_an_IO_error_and_the_call_can_be_retried()
     {
         await using AgentUnderTest agent = await StartAsync("pool/v", "fsync:error=EIO");
         RpcException told = await Should.ThrowAsync<RpcException>(async () => await PrepareAsync(agent, "v", Role.Primary));
@@ -29,7 +29,7 @@ public sealed class FailingFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_buffer_that_cannot_be_made_refuses_Start_by_name_and_Start_may_be_called_again()
+    public async Task Start_names_a_buffer_that_cannot_be_created_and_can_be_retried()
     {
         await using AgentUnderTest agent = await StartAsync("mem/a/v/hidden-1.qcow2.new", "pwrite64,pwritev,pwritev2:error=ENOSPC");
         await PrepareAsync(agent, "v", Role.Secondary);

@@ -18,7 +18,7 @@ public class FullPoolTests
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x12, "0", "1M");
 
-        // What was written alone is known, also after a restart.
+        // The blocks written while degraded are still known after a restart.
         await pair.A.KillAsync();
         await makeRoom();
         await pair.A.StartAsync();

@@ -4,14 +4,14 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>A QEMU that is not root opens its disk by the socket's group; nobody else does. Needs root, to become others.</summary>
+/// <summary>A QEMU that is not root opens its disk through the socket's group. The tests need root to switch users.</summary>
 public sealed class GuestSocketTests : IDisposable
 {
     /// <summary>qemu in the images of KubeVirt, and of many distributions.</summary>
     private const int Qemu = 107;
     private const int Stranger = 4321;
 
-    // Not on a private path: the others must be able to walk to the socket.
+    // Other users must be able to reach the socket, so its path is not private.
     private readonly string root = Directory.CreateDirectory($"/tmp/colo-{Guid.NewGuid():N}"[..16]).FullName;
 
     [Fact]
@@ -27,7 +27,7 @@ public sealed class GuestSocketTests : IDisposable
     }
 
     [Fact]
-    public async Task By_default_only_root_may_and_a_mode_widens_it_as_it_says()
+    public async Task By_default_only_root_may_connect_and_the_mode_option_allows_others()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartAsync("a", root, Path.Combine(root, "arb"));
         await PrepareAsync(a);
@@ -39,7 +39,7 @@ public sealed class GuestSocketTests : IDisposable
     }
 
     [Fact]
-    public async Task Membership_of_the_group_is_enough_where_every_capability_is_dropped()
+    public async Task Group_membership_is_enough_without_any_capability()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartUnderAsync(
             ["setpriv", "--inh-caps=-all", "--bounding-set=-all", $"--groups={Qemu}"],

@@ -4,7 +4,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>The primary's disk takes no write any more and reports no error. The secondary has every acknowledged write.</summary>
+/// <summary>The primary's disk hangs without an error. The secondary has every acknowledged write.</summary>
 public class HungDiskTests
 {
     [Fact]
@@ -34,7 +34,7 @@ public class HungDiskTests
         }
     }
 
-    /// <summary>Linux tells only the flush that is waiting that the disk has lost data. If its process is dead, the next one must assume the worst.</summary>
+    /// <summary>Linux reports lost data only to the waiting flush. If that process dies, the next one must assume a loss.</summary>
     [Fact]
     public async Task A_copy_counts_as_one_that_lost_writes_if_its_agent_died_during_a_long_flush()
     {

@@ -8,7 +8,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>Whose certificate opens which disk: a secondary is for the agent of its primary's node, a disk over TCP for its own guest.</summary>
+/// <summary>A secondary accepts only the agent of its primary's node. A disk over TCP accepts only its own guest.</summary>
 public sealed class IdentityTests : IDisposable
 {
     private const string NodeA = "a.colo-agent";
@@ -21,7 +21,7 @@ public sealed class IdentityTests : IDisposable
     private string Arbiter => directory.File("arb");
 
     [Fact]
-    public async Task A_secondary_takes_the_agent_of_its_primarys_node_and_no_other_nodes()
+    public async Task A_secondary_accepts_only_the_agent_of_its_primarys_node()
     {
         await using AgentUnderTest a = await StartAsync("a", NodeA);
         await using AgentUnderTest b = await StartAsync("b", NodeB);
@@ -48,7 +48,7 @@ public sealed class IdentityTests : IDisposable
     }
 
     [Fact]
-    public async Task Where_node_names_are_required_a_certificate_of_all_agents_is_none()
+    public async Task A_certificate_without_a_node_is_refused_if_node_names_are_required()
     {
         await using AgentUnderTest a = await StartAsync("a", TestAuthority.AgentName);
         await using AgentUnderTest b = await StartAsync("b", NodeB, "--tls-node-names-required", "true");
@@ -101,7 +101,7 @@ public sealed class IdentityTests : IDisposable
     }
 
     [Fact]
-    public async Task Guests_over_TCP_without_TLS_are_a_choice_that_is_spelled_out()
+    public async Task Guests_over_TCP_without_TLS_need_an_explicit_option()
     {
         string listen = $"127.0.0.1:{LoopbackPort.FindFree()}";
         await using AgentUnderTest a = await StartAsync("a", NodeA, "--guest-listen", listen, "--guest-tls", "none");
@@ -121,7 +121,7 @@ public sealed class IdentityTests : IDisposable
     [InlineData("a.b.example.colo-agent", "a.b.example", true, true)]
     [InlineData("xcolo-agent", "x", false, false)]
     [InlineData("colo-operator", null, false, false)]
-    public void A_name_is_a_role_or_one_of_its_subjects(string name, string? subject, bool required, bool holds)
+    public void A_certificate_name_is_a_role_with_an_optional_subject(string name, string? subject, bool required, bool holds)
     {
         using X509Certificate2 certificate = authority.Issue(name);
         (CertificateNames.Refusal(certificate, [CertificateNames.Agent], subject, required) is null).ShouldBe(holds);

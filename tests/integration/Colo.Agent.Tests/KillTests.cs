@@ -77,7 +77,7 @@ public class KillTests
     }
 
     [Fact]
-    public async Task Without_an_answer_of_the_arbiter_a_write_that_lost_its_secondary_is_held()
+    public async Task A_write_that_lost_its_secondary_is_held_while_the_record_is_unavailable()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("held");
@@ -95,7 +95,7 @@ public class KillTests
     }
 
     [Fact]
-    public async Task A_restarted_primary_without_an_answer_of_the_arbiter_holds_all_IO_until_it_comes()
+    public async Task A_restarted_primary_holds_all_IO_while_the_record_is_unavailable()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("confirm");
@@ -124,7 +124,7 @@ public class KillTests
     }
 
     [Fact]
-    public async Task A_primary_without_a_secondary_that_nobody_can_reach_stops_after_a_forced_failover()
+    public async Task An_unreachable_degraded_primary_stops_after_a_forced_failover()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("forced");
@@ -153,7 +153,7 @@ public class KillTests
         await pair.A.KillAsync();
         long term = pair.RecordTakeover(uid);
 
-        // Long enough for several looks at the record by a secondary that lost its primary; it must not begin anew.
+        // Long enough for the secondary to read the record several times. It must not reset itself.
         for (int look = 0; look < 10; look++)
         {
             await Task.Delay(TimeSpan.FromMilliseconds(200));

@@ -8,7 +8,7 @@ namespace Colo.Agent.Tests;
 public class KilledGuestTests
 {
     [Fact]
-    public async Task What_a_killed_guest_was_still_waiting_for_is_never_written()
+    public async Task Waiting_writes_of_a_killed_guest_are_never_written()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("killed");

@@ -33,7 +33,7 @@ public sealed class LateDeliveryTests
         (await pair.A.StatusAsync(uid)).Connected.ShouldBeTrue();
     }
 
-    /// <summary>As a control plane does it: again, until the secondary is ready.</summary>
+    /// <summary>Retries until the secondary is ready, as the control plane does.</summary>
     private static Task AttachAsync(AgentPair pair, string uid, Peer secondary) => Eventually.TrueAsync(
         async () =>
         {

@@ -7,7 +7,7 @@ using Colo.Testing;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>The files of a lineage, each torn, rotten, set back, of another version, or gone.</summary>
+/// <summary>Lineage files that are torn, corrupt, rolled back, missing or of another version.</summary>
 public sealed class LineageFilesTests : IDisposable
 {
     private const long DiskBytes = 64L << 20;
@@ -23,7 +23,7 @@ public sealed class LineageFilesTests : IDisposable
 
     private string RecordPath => directory.File("lineage.state");
 
-    private string WitnessPath => directory.File("lineage.seen");
+    private string GuardPath => directory.File("lineage.seen");
 
     public void Dispose() => directory.Dispose();
 
@@ -49,7 +49,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_map_that_is_put_back_into_the_same_file_is_told_from_the_newest()
+    public async Task An_old_map_restored_into_the_same_file_is_detected()
     {
         await MakeAsync(store => store.WriteActivityAsync([1]));
         byte[] old = await File.ReadAllBytesAsync(MapPath);
@@ -60,7 +60,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_record_that_is_put_back_alone_or_with_its_map_or_is_gone_is_told_from_the_newest()
+    public async Task A_missing_record_or_one_restored_with_or_without_its_map_is_detected()
     {
         await MakeAsync(store => store.WriteAsync(new() { Writes = 2 }));
         (byte[] record, byte[] map) = (await File.ReadAllBytesAsync(RecordPath), await File.ReadAllBytesAsync(MapPath));
@@ -75,10 +75,10 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task Without_the_witness_what_the_state_knows_still_tells_an_old_record_and_a_new_witness_is_made()
+    public async Task Without_the_guard_the_state_still_detects_an_old_record_and_the_guard_is_recreated()
     {
         await MakeAsync(store => store.WriteAsync(new() { Writes = 3 }));
-        File.Delete(WitnessPath);
+        File.Delete(GuardPath);
         (await OldCopyAsync(knownWrites: 4)).ShouldNotBeNull();
         await MakeAsync(store => store.WriteActivityAsync([7]));
         byte[] old = await File.ReadAllBytesAsync(MapPath);
@@ -88,7 +88,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_sector_of_the_map_that_is_torn_or_rotten_reads_as_all_different_and_no_other_does()
+    public async Task Only_the_damaged_sector_of_a_map_reads_as_all_changed()
     {
         await MakeAsync(store => store.WriteActivityAsync([1]));
         byte[] good = await File.ReadAllBytesAsync(MapPath);
@@ -112,7 +112,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_log_of_which_neither_slot_is_whole_is_refused_and_one_whose_newest_slot_is_rotten_is_an_old_copy()
+    public async Task A_log_with_two_damaged_slots_is_refused_and_one_with_a_damaged_newest_slot_is_an_old_copy()
     {
         await MakeAsync(async store =>
         {
@@ -155,7 +155,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_map_of_the_first_version_is_read_and_made_anew()
+    public async Task A_map_of_version_1_is_read_and_converted()
     {
         await MakeAsync(store => store.WriteActivityAsync([3, 5]));
         byte[] made = await File.ReadAllBytesAsync(MapPath);
@@ -179,7 +179,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_map_that_is_gone_is_told_and_counts_on()
+    public async Task A_missing_map_is_reported_and_its_sequence_continues()
     {
         await MakeAsync(store => store.WriteActivityAsync([1]));
         File.Delete(MapPath);
@@ -189,7 +189,7 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_witness_that_is_rotten_or_newer_is_refused_and_one_whose_making_was_cut_off_is_none()
+    public async Task A_damaged_or_newer_guard_is_refused_and_a_half_created_one_counts_as_empty()
     {
         await MakeAsync(async store =>
         {
@@ -197,32 +197,32 @@ public sealed class LineageFilesTests : IDisposable
             await store.FlushRollbackGuardAsync();
             await store.WriteActivityAsync([2]);
         });
-        byte[] good = await File.ReadAllBytesAsync(WitnessPath);
+        byte[] good = await File.ReadAllBytesAsync(GuardPath);
         byte[] bad = [.. good];
         bad[20] ^= 1;
         bad[512 + 20] ^= 1;
-        await File.WriteAllBytesAsync(WitnessPath, bad);
+        await File.WriteAllBytesAsync(GuardPath, bad);
         (await Should.ThrowAsync<StateFileException>(OpenAsync)).Error.ShouldBe(StateFileError.Torn);
-        await File.WriteAllBytesAsync(WitnessPath, good[..600]);
+        await File.WriteAllBytesAsync(GuardPath, good[..600]);
         (await Should.ThrowAsync<StateFileException>(OpenAsync)).Error.ShouldBe(StateFileError.Torn);
         byte[] newer = [.. good];
         newer[8]++;
         BinaryPrimitives.WriteUInt32LittleEndian(newer.AsSpan(40), Crc32C.Of(newer.AsSpan(0, 40)));
-        await File.WriteAllBytesAsync(WitnessPath, newer);
+        await File.WriteAllBytesAsync(GuardPath, newer);
         (await Should.ThrowAsync<StateFileException>(OpenAsync)).Error.ShouldBe(StateFileError.UnknownVersion);
         foreach (byte[] unfinished in new[] { Array.Empty<byte>(), new byte[1024] })
         {
-            await File.WriteAllBytesAsync(WitnessPath, unfinished);
+            await File.WriteAllBytesAsync(GuardPath, unfinished);
             (await OldCopyAsync()).ShouldBeNull();
         }
     }
 
     [Fact]
-    public async Task A_record_that_is_torn_rotten_newer_or_of_another_kind_is_refused()
+    public async Task A_record_that_is_damaged_newer_or_of_another_kind_is_refused()
     {
         await MakeAsync(_ => ValueTask.CompletedTask);
 
-        // Behind it is room for a longer one.
+        // The rest of the slot is unused.
         byte[] good = (await File.ReadAllBytesAsync(RecordPath)).AsSpan().TrimEnd((byte)0).ToArray();
         for (int at = 0; at < good.Length; at += 23)
         {
@@ -244,7 +244,7 @@ public sealed class LineageFilesTests : IDisposable
 
     private Task<LineageStore> OpenAsync() => LineageStore.OpenAsync(directory.Path, DiskBytes);
 
-    /// <summary>A process that has a record, does this, and ends.</summary>
+    /// <summary>Opens a store with a record, runs the action and closes the store.</summary>
     private async Task MakeAsync(Func<LineageStore, ValueTask> work)
     {
         await using LineageStore store = await OpenAsync();

@@ -15,7 +15,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>What a stranger's connections can take of a real agent: a bounded part of each listener, and none of what others need.</summary>
+/// <summary>Untrusted connections can occupy only a limited part of each listener, and cannot lock out other clients.</summary>
 public sealed class ListenerLimitTests : IAsyncLifetime
 {
     private static readonly IPAddress Stranger = IPAddress.Parse("127.0.0.2");
@@ -35,7 +35,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Thousands_of_silent_connections_take_a_bounded_part_of_every_port_and_calls_scrapes_and_the_guest_go_on()
+    public async Task Thousands_of_idle_connections_block_neither_calls_nor_scrapes_nor_the_guest()
     {
         new VolumeRecordFile(agent.ArbiterDirectory, "v").TryCreate(new("v", 1, "a", "", SecondaryState.None)).Done.ShouldBeTrue();
         await agent.Client.PrepareAsync(Request("v", 1, Role.Primary));
@@ -157,7 +157,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_request_larger_than_any_that_means_well_is_refused()
+    public async Task An_oversized_request_is_refused()
     {
         RpcException refused = await Should.ThrowAsync<RpcException>(
             async () => await agent.Client.StatusAsync(new StatusRequest { Uid = new string('x', ListenerLimits.MaxMessageBytes) }));
@@ -188,7 +188,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionReset)
         {
-            // Closed at once: so soon that this side had not even noticed that it was connected.
+            // The agent closed the connection before the connect call returned.
         }
 
         return socket;
@@ -196,7 +196,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
 
     private int Open(int port) => held.Count(h => h.Port == port && !IsClosed(h.Socket));
 
-    /// <summary>Reads what came: a greeting may stand before the end.</summary>
+    /// <summary>Reads first, because a greeting may precede the close.</summary>
     private static bool IsClosed(Socket socket)
     {
         try

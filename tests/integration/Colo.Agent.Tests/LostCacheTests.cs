@@ -6,7 +6,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>
-/// The device under a pool is away for a moment, and with it what was not flushed. The machine goes on, the pool is mounted again, and the agent starts. For the
+/// The device under a pool disappears briefly and loses its unflushed writes. The pool is mounted again without a reboot. For the
 /// pool that was a power loss.
 /// </summary>
 public class LostCacheTests
@@ -25,7 +25,7 @@ public class LostCacheTests
     }
 
     [Fact]
-    public async Task What_a_primary_wrote_alone_is_still_known_after_its_pool_lost_the_marks()
+    public async Task Writes_of_a_degraded_primary_are_still_known_after_its_pool_lost_the_marks()
     {
         await using AgentPair pair = await StartOnForgetfulPoolsAsync();
         string uid = await pair.CreateAsync("v");

@@ -17,7 +17,7 @@ public class OlderCopyTests
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
         refused.Status.Detail.ShouldContain("this is an older copy");
 
-        // Also where the record already names it.
+        // Even if the record already names it.
         long term = pair.RecordTakeover(uid, SecondaryState.InSync);
         await IsRefusedAsync(pair, uid, term);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync, "a can take over again");
@@ -30,7 +30,7 @@ public class OlderCopyTests
     }
 
     [Fact]
-    public async Task An_older_copy_serves_if_a_person_vouches_for_it()
+    public async Task An_older_copy_serves_if_a_user_accepts_it()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await OlderCopyOnBAsync(pair);

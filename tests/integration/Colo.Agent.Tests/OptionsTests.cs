@@ -39,7 +39,7 @@ public class OptionsTests
     }
 
     [Fact]
-    public void An_argument_that_is_no_option_is_refused_by_name() => Faults("--nod-name", "a")[0].ShouldContain("--nod-name");
+    public void An_unknown_argument_is_refused_by_name() => Faults("--nod-name", "a")[0].ShouldContain("--nod-name");
 
     [Theory]
     [InlineData("--node-name: expected 1-242 of [a-zA-Z0-9.-], not 'a b'", "--node-name=a b")]
@@ -71,11 +71,11 @@ public class OptionsTests
     }
 
     [Fact]
-    public void A_time_names_its_bounds() =>
+    public void A_duration_out_of_range_is_refused_with_its_bounds() =>
         Faults("--kubernetes-timeout", "5ms").ShouldContain(f => f.StartsWith("--kubernetes-timeout: ", StringComparison.Ordinal) && f.Contains("from 100ms to 1m, not '5ms'"));
 
     [Fact]
-    public void The_command_line_counts_before_the_environment_and_that_before_what_a_pod_is_told()
+    public void The_command_line_overrides_the_environment_which_overrides_pod_variables()
     {
         Dictionary<string, string> pod = new()
         {
@@ -92,7 +92,7 @@ public class OptionsTests
     }
 
     [Fact]
-    public void A_mounted_secret_is_three_files_and_single_files_win()
+    public void Single_TLS_files_override_the_TLS_directory()
     {
         AgentTlsOptions tls = new() { Directory = "/etc/tls", CaFile = "/ca.pem" };
         (tls.IsEnabled, tls.CertificatePath, tls.KeyPath, tls.CaPath).ShouldBe((true, "/etc/tls/tls.crt", "/etc/tls/tls.key", "/ca.pem"));
@@ -106,7 +106,7 @@ public class OptionsTests
     [InlineData("", "0.0.0.0:9541", "", "0.0.0.0:9541")]
     [InlineData("node-a:0", "0.0.0.0:9541", "10.1.2.3", "node-a:9541")]
     [InlineData("node-a:80", "0.0.0.0:9541", "10.1.2.3", "node-a:80")]
-    public void Others_are_told_what_they_can_dial(string configured, string bound, string nodeIp, string expected) =>
+    public void The_advertised_address_is_one_that_peers_can_connect_to(string configured, string bound, string nodeIp, string expected) =>
         AdvertisedAddress.Of(configured, System.Net.IPEndPoint.Parse(bound), nodeIp).ShouldBe(expected);
 
     [Fact]

@@ -4,7 +4,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>Two calls of one volume at the same time, as after an operator that gave one up.</summary>
+/// <summary>Concurrent calls on one volume, as after a timeout in the operator.</summary>
 public sealed class OverlappingCallsTests
 {
     [Fact]

@@ -20,7 +20,7 @@ public sealed class PeerNamesTests
     }
 
     [Fact]
-    public void None_is_needed_on_a_unix_socket_nor_where_a_person_chose_so()
+    public void No_certificate_is_needed_on_a_unix_socket_or_if_TLS_is_turned_off()
     {
         PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" } }).RefusalOfOperator(certificate: null, isTcp: false, "unix").ShouldBeNull();
         PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" }, GuestTls = "none" }).RefusalOfGuest(Nameless, "disk.default").ShouldBeNull();

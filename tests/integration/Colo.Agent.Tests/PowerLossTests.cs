@@ -32,7 +32,7 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task Without_its_secondary_it_reports_a_fault_so_that_the_secondary_takes_over_and_serves_nothing_old()
+    public async Task Without_its_secondary_a_primary_reports_a_fault_and_serves_no_old_data()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
         await pair!.B.SignalAsync("STOP");
@@ -49,7 +49,7 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task It_is_not_promoted_again_after_a_switchover_that_began_before_it_had_them_back()
+    public async Task A_primary_that_still_lacks_lost_writes_is_not_promoted_again_after_a_switchover()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
         await pair!.B.SignalAsync("STOP");
@@ -76,7 +76,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await pair.A.StartAsync();
         await ExpectNoPromotionAsync(uid, term + 1);
 
-        // The primary has everything. Its next attach makes both equal, and ends the doubt.
+        // The primary has every write. The next attach makes both copies equal.
         await pair.B.SignalAsync("CONT");
         await Eventually.TrueAsync(async () => await RefusalAsync(uid, term + 1) is null, "a can be promoted again");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
@@ -85,7 +85,7 @@ public sealed class PowerLossTests : IAsyncDisposable
     private async Task ExpectNoPromotionAsync(string uid, long term) =>
         (await RefusalAsync(uid, term)).ShouldNotBeNull().ShouldContain("may lack acknowledged writes");
 
-    /// <summary>What a says when it is asked whether it could be the primary.</summary>
+    /// <summary>The reply of a to CheckPromotion.</summary>
     private async Task<string?> RefusalAsync(string uid, long term)
     {
         try
@@ -99,7 +99,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         }
     }
 
-    /// <summary>The next start of a finds that its machine was started anew.</summary>
+    /// <summary>Makes the next start of a look like a reboot.</summary>
     private async Task BootAsync(string id)
     {
         long next = DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeSeconds();

@@ -86,7 +86,7 @@ public sealed class QemuPeerTests : IDisposable
         await Eventually.TrueAsync(async () => (await agent.StatusAsync(uid)).Verify.State == VerifyState.NotSupported, "the verify says so");
         (await agent.StatusAsync(uid)).Fault.ShouldBeEmpty();
 
-        // The first one was Start's: it gives the secondary VM its first view.
+        // Start took the first checkpoint.
         (await agent.StatusAsync(uid)).CheckpointSequence.ShouldBe(3);
         (await secondary.Process.HasReplicationErrorAsync()).ShouldBeFalse();
     }
@@ -106,7 +106,7 @@ public sealed class QemuPeerTests : IDisposable
         int amidWrites = 0;
         while (!writing.IsCompleted)
         {
-            // QEMU aborts where a write reaches it in the middle of a checkpoint: its staying alive is the proof of the drain.
+            // QEMU aborts if a write arrives during a checkpoint. So its survival proves that the primary drained.
             await CheckpointAsync(agent, uid);
             amidWrites += (await agent.StatusAsync(uid)).Io.Write.Requests is > 0 and < writes ? 1 : 0;
         }
@@ -149,7 +149,7 @@ public sealed class QemuPeerTests : IDisposable
     }
 
     [Fact]
-    public async Task A_QEMU_that_refuses_the_first_checkpoint_is_let_go_with_its_words_and_is_taken_once_it_was_started()
+    public async Task A_QEMU_that_fails_the_first_checkpoint_is_detached_with_its_error_and_attached_once_started()
     {
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
         await using QemuSecondary neverStarted = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
@@ -168,7 +168,7 @@ public sealed class QemuPeerTests : IDisposable
     }
 
     [Fact]
-    public async Task A_secondary_without_a_QMP_monitor_to_ask_is_not_taken_and_the_address_is_named()
+    public async Task A_secondary_with_an_unreachable_QMP_monitor_is_not_attached_and_the_error_names_the_address()
     {
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
         await using QemuSecondary secondary = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);

@@ -127,7 +127,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_promotion_that_is_told_again_leaves_the_pair_as_it_is()
+    public async Task A_repeated_promotion_leaves_the_pair_unchanged()
     {
         string uid = await Pair.CreateAsync("again");
         await FailOverAsync(uid, RecoveryPoint.LatestWrite);
@@ -142,7 +142,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_replication_connection_of_a_lower_term_is_refused_with_a_sentence()
+    public async Task A_replication_connection_with_a_lower_term_is_refused_with_the_reason()
     {
         string uid = await Pair.CreateAsync("connection");
         await FailOverAsync(uid, RecoveryPoint.LatestWrite);
@@ -176,7 +176,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_secondary_that_was_left_behind_begins_anew_and_is_filled_without_a_second_Start()
+    public async Task A_stale_secondary_resets_itself_and_is_resynced_without_a_second_Start()
     {
         string uid = await Pair.CreateAsync("anew");
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
@@ -190,7 +190,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_checkpoint_at_the_buffer_limit_is_asked_for()
+    public async Task A_secondary_requests_a_checkpoint_at_its_buffer_limit()
     {
         string uid = await Pair.CreateAsync("pressure", bufferBytes: 16 << 20);
         // Data first: what was a hole costs the buffer next to nothing.
@@ -220,7 +220,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Guest.WriteAsync(A.GuestUri(uid), 0x81, "0", "64k");
         await A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
         await Guest.WriteAsync(A.GuestUri(uid), 0x82, "0", "64k");
-        // The pair that the checkpoint replaced is removed, and the next one made, behind its back.
+        // In the background, the agent removes the old pair and creates the next one.
         string buffers = Path.Combine(B.BufferDirectory, "b", uid);
         string boot = new StoredReplicaFile(Path.Combine(B.PoolDirectory, uid, ReplicaFiles.StateFileName)).Read()!.BootId;
         string active = Path.Combine(buffers, $"active-{new EpochStore(buffers, B.DiskPath(uid), 0, boot).Read().Epoch}.qcow2");

@@ -6,14 +6,14 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>Outages, SIGKILLs and failovers of real agents: equal disks afterwards, and no more copied than has to be. What travelled is
-/// what the primary's progress says it copied.</summary>
+/// <summary>Outages, SIGKILLs and failovers of real agents end with equal disks and a minimal resync. The amount copied is
+/// taken from the primary's progress report.</summary>
 public class ResyncTests
 {
     private const long VolumeBytes = 256 << 20;
 
     [Fact]
-    public async Task After_an_outage_of_the_secondary_only_the_grains_written_meanwhile_travel()
+    public async Task After_an_outage_of_the_secondary_only_the_changed_grains_are_copied()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "outage");
@@ -30,7 +30,7 @@ public class ResyncTests
     }
 
     [Fact]
-    public async Task A_primary_killed_while_alone_and_again_while_resyncing_still_copies_only_what_differs()
+    public async Task A_primary_killed_while_degraded_and_again_while_resyncing_still_copies_only_what_differs()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "killed", bytesPerSecond: 4 << 20);
@@ -67,7 +67,7 @@ public class ResyncTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x42, "8M", "1M");
         await pair.A.KillAsync();
 
-        // What it had written and not yet sent, or sent in vain: never acknowledged, and in an extent that it had noted before.
+        // A write that never reached the secondary. It was not acknowledged, and its extent is in the activity log.
         await WriteBehindAsync(pair.A.DiskPath(uid), (8 << 20) + 65536, 0x99);
         long term = pair.RecordTakeover(uid);
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
@@ -82,7 +82,7 @@ public class ResyncTests
     }
 
     [Fact]
-    public async Task After_an_old_record_was_restored_the_writes_of_a_primary_that_was_alone_are_not_overwritten()
+    public async Task After_an_old_record_was_restored_the_writes_of_a_degraded_primary_are_not_overwritten()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "restored");
@@ -140,7 +140,7 @@ public class ResyncTests
     }
 
     [Fact]
-    public async Task A_copy_of_unknown_lineage_is_refused_by_name_until_somebody_asks_for_a_full_copy()
+    public async Task A_copy_of_unknown_lineage_is_refused_until_a_full_copy_is_requested()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "unknown");
@@ -175,7 +175,7 @@ public class ResyncTests
     }
 
     [Fact]
-    public async Task A_map_that_was_copied_while_its_primary_was_alone_and_put_back_into_its_file_is_refused_until_somebody_vouches()
+    public async Task A_restored_old_map_of_a_degraded_primary_is_refused_until_a_user_accepts_it()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "back");
@@ -208,7 +208,7 @@ public class ResyncTests
     }
 
     [Fact]
-    public async Task A_copy_that_is_being_filled_gives_back_what_it_held_where_a_person_forces_it()
+    public async Task A_forced_failover_during_a_resync_serves_the_former_content_of_the_copy()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "older", bytesPerSecond: 1 << 20);
@@ -234,7 +234,7 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    /// <summary>To b, which comes back after an outage: in the order of the control plane.</summary>
+    /// <summary>Fails over to b after its outage, in the same order as the control plane.</summary>
     private static async Task<long> FailOverAsync(AgentPair pair, string uid, bool forced)
     {
         VolumeRecord record = pair.Record(uid);
@@ -273,7 +273,7 @@ public class ResyncTests
         return request;
     }
 
-    /// <summary>Starts the secondary where it is not, attaches it, and waits until it is in sync.</summary>
+    /// <summary>Starts the secondary if needed, attaches it, and waits until it is in sync.</summary>
     private static async Task<ResyncOutcome> RejoinAsync(
         AgentPair pair, AgentUnderTest primary, AgentUnderTest secondary, string uid, long term, Peer peer)
     {

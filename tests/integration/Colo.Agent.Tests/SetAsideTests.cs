@@ -6,11 +6,11 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>A copy whose files are refused, beside a primary that has every write.</summary>
+/// <summary>Damaged or replaced copies are set aside instead of deleted.</summary>
 public sealed class SetAsideTests
 {
     [Fact]
-    public async Task A_secondary_with_a_damaged_byte_in_its_state_is_kept_aside_and_made_anew_and_one_in_sync_is_not()
+    public async Task A_secondary_with_a_damaged_state_is_set_aside_and_rebuilt_unless_it_is_in_sync()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("damaged");
@@ -49,7 +49,7 @@ public sealed class SetAsideTests
     }
 
     [Fact]
-    public async Task A_refused_secondary_that_is_to_be_filled_again_is_kept_aside_and_not_deleted()
+    public async Task A_damaged_secondary_is_set_aside_and_not_deleted_before_a_rebuild()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("refused");
@@ -101,7 +101,7 @@ public sealed class SetAsideTests
     }
 
     [Fact]
-    public async Task A_damaged_primary_is_never_made_anew()
+    public async Task A_damaged_primary_is_never_recreated()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("damaged");
@@ -115,7 +115,7 @@ public sealed class SetAsideTests
     }
 
     [Fact]
-    public void What_was_set_aside_goes_after_its_time_or_when_the_pool_needs_the_room()
+    public void A_set_aside_replica_is_deleted_after_its_retention_or_when_the_pool_needs_space()
     {
         using TempDirectory pool = new();
         DateTimeOffset now = DateTimeOffset.UtcNow;
@@ -135,7 +135,7 @@ public sealed class SetAsideTests
     }
 
     [Fact]
-    public void What_was_set_aside_while_the_clock_was_wrong_is_kept_for_its_whole_time()
+    public void A_replica_set_aside_while_the_clock_was_wrong_is_kept_for_the_whole_retention()
     {
         using TempDirectory pool = new();
         Directory.CreateDirectory(pool.File("uid"));

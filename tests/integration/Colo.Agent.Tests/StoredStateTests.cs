@@ -7,7 +7,7 @@ using Colo.Testing;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>A state with a good checksum that says what no agent would write, as the fuzzer found them: refused, not half believed.</summary>
+/// <summary>Invalid states are rejected even if their checksum is right. The fuzzer found these cases.</summary>
 public sealed class StoredStateTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
@@ -32,7 +32,7 @@ public sealed class StoredStateTests : IDisposable
     }
 
     [Fact]
-    public void A_state_of_an_agent_that_knew_no_record_ID_is_read()
+    public void An_older_state_without_a_record_ID_is_read()
     {
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
         new StoredReplicaFile(path).Write(State());
@@ -45,12 +45,12 @@ public sealed class StoredStateTests : IDisposable
     }
 
     [Fact]
-    public void A_state_that_is_torn_or_rotten_anywhere_or_of_a_newer_agent_is_damaged()
+    public void A_state_that_is_torn_corrupt_or_of_a_newer_agent_is_damaged()
     {
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
         new StoredReplicaFile(path).Write(State());
 
-        // Behind it is room for a longer one.
+        // The rest of the slot is unused.
         byte[] good = File.ReadAllBytes(path).AsSpan().TrimEnd((byte)0).ToArray();
         for (int at = 0; at < good.Length; at++)
         {
@@ -70,21 +70,21 @@ public sealed class StoredStateTests : IDisposable
     [Theory]
     [InlineData("memory.seen")]
     [InlineData("v/replica.seen")]
-    public void A_state_that_was_set_back_is_told_by_either_witness_and_a_damaged_witness_is_refused(string kept)
+    public void Either_guard_detects_a_rolled_back_state_and_a_damaged_guard_is_refused(string kept)
     {
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
-        string[] witnesses = [directory.File("memory.seen"), directory.File("v/replica.seen")];
-        new StoredReplicaFile(path, witnesses).Begin(State());
+        string[] guards = [directory.File("memory.seen"), directory.File("v/replica.seen")];
+        new StoredReplicaFile(path, guards).Begin(State());
         byte[] old = File.ReadAllBytes(path);
-        new StoredReplicaFile(path, witnesses).Write(State() with { HighestTerm = 4 });
-        new StoredReplicaFile(path, witnesses).Read()!.HighestTerm.ShouldBe(4);
+        new StoredReplicaFile(path, guards).Write(State() with { HighestTerm = 4 });
+        new StoredReplicaFile(path, guards).Read()!.HighestTerm.ShouldBe(4);
         File.WriteAllBytes(path, old);
-        File.Delete(witnesses.Single(w => w != directory.File(kept)));
-        Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path, witnesses).Read()).Message.ShouldContain("old copy");
+        File.Delete(guards.Single(w => w != directory.File(kept)));
+        Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path, guards).Read()).Message.ShouldContain("old copy");
         byte[] note = File.ReadAllBytes(directory.File(kept));
         note[^1] ^= 1;
         File.WriteAllBytes(directory.File(kept), note);
-        Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path, witnesses).Read()).Message.ShouldContain(directory.File(kept));
+        Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path, guards).Read()).Message.ShouldContain(directory.File(kept));
     }
 
     /// <summary>The disk may have lost writes when a slow flush was interrupted. The buffers are in memory, and the promotion can be completed only with them.</summary>

@@ -44,7 +44,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Metrics_carry_the_names_and_labels_of_the_design_and_go_with_the_volume()
+    public async Task Metrics_have_the_documented_names_and_labels_and_are_removed_with_the_volume()
     {
         string uid = await Pair.CreateAsync("metrics");
         await Guest.WriteAsync(A.GuestUri(uid), 1, "0", "64k");
@@ -80,7 +80,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task The_metrics_listener_does_not_steer_volumes()
+    public async Task The_metrics_listener_accepts_no_gRPC_calls()
     {
         using Grpc.Net.Client.GrpcChannel channel = Grpc.Net.Client.GrpcChannel.ForAddress($"http://{A.MetricsAddress}");
         await Should.ThrowAsync<RpcException>(
@@ -88,7 +88,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Watch_gives_the_present_state_then_changes_and_the_end()
+    public async Task Watch_sends_the_current_state_then_changes_and_the_removal()
     {
         string uid = await Pair.CreateAsync("watch");
         using AsyncServerStreamingCall<WatchEvent> watch = A.Client.Watch(new WatchRequest { Uid = uid });
@@ -100,7 +100,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Watch_begins_with_the_node_and_says_again_and_again_that_it_lives_and_its_pools_do()
+    public async Task Watch_starts_with_the_node_and_repeats_it_with_its_pools_as_a_heartbeat()
     {
         using AsyncServerStreamingCall<WatchEvent> watch = A.Client.Watch(new WatchRequest());
         NodeStatus first = (await NextAsync(watch)).Node.ShouldNotBeNull();
@@ -124,7 +124,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     [Fact]
     public async Task An_agent_process_watches_no_files_because_a_pool_below_its_directory_would_wake_it_at_each_write()
     {
-        // The host's habit of reloading appsettings.json watched everything below the content root: a guest's write then cost a wakeup.
+        // By default the host watches its content root for appsettings.json, so every guest write would wake it.
         List<string> watches = [];
         foreach (string fd in Directory.EnumerateFiles($"/proc/{A.Pid}/fdinfo"))
         {
@@ -134,7 +134,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
             }
             catch (IOException)
             {
-                // Closed since it was listed: it is no watch that stays.
+                // It was closed after it was listed, so it is not a lasting watch.
             }
         }
 
@@ -153,7 +153,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Wrong_configuration_ends_with_1_and_names_the_options()
+    public async Task Invalid_options_exit_with_1_and_are_named()
     {
         ToolResult result = await Tool.RunAsync(
             "dotnet", "exec", Path.Combine(AppContext.BaseDirectory, "colo-agent.dll"), "--node-name", "a b", "--pool", "p=relative");
@@ -177,14 +177,14 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task A_shutdown_ends_every_Watch_with_the_word_that_the_agent_stops_and_waits_for_nobody()
+    public async Task A_shutdown_notifies_every_Watch_and_does_not_wait_for_the_watchers()
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, directory.File("arb"));
         using AsyncServerStreamingCall<WatchEvent> watch = agent.Client.Watch(new WatchRequest());
         (await NextAsync(watch)).Node.Stopping.ShouldBeFalse();
 
-        // With a watcher that does not leave: a shutdown that waited for it would last as long as a shutdown may.
+        // This watcher never disconnects. A shutdown that waited for it would run into its timeout.
         Task<int> ended = agent.TerminateAsync();
         NodeStatus last = new();
         while (await watch.ResponseStream.MoveNext(CancellationToken.None))
@@ -209,7 +209,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         return watch.ResponseStream.Current;
     }
 
-    /// <summary>Past the heartbeats.</summary>
+    /// <summary>Skips heartbeats.</summary>
     private static async Task<VolumeStatus> NextStatusAsync(AsyncServerStreamingCall<WatchEvent> watch)
     {
         WatchEvent next = await NextAsync(watch);

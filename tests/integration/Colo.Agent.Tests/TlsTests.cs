@@ -31,7 +31,7 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
-    public async Task An_agent_takes_calls_of_the_operator_and_of_nobody_else()
+    public async Task An_agent_accepts_calls_only_from_the_operator()
     {
         (AgentUnderTest agent, int port) = await StartOverTcpAsync(await MountedAsync("agent", TestAuthority.AgentName));
         await using AgentUnderTest disposed = agent;
@@ -57,7 +57,7 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
-    public async Task A_certificate_that_only_resembles_the_operators_commands_no_agent()
+    public async Task A_certificate_that_only_resembles_the_operators_is_refused()
     {
         (AgentUnderTest agent, int port) = await StartOverTcpAsync(await MountedAsync("agent", TestAuthority.AgentName));
         await using AgentUnderTest disposed = agent;
@@ -81,7 +81,7 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
-    public async Task A_secondary_takes_agents_only_and_a_primary_writes_to_agents_only()
+    public async Task A_secondary_accepts_only_agents_and_a_primary_writes_only_to_agents()
     {
         await using AgentPair pair = await AgentPair.StartAsync("--tls-directory", await MountedAsync("agent", TestAuthority.AgentName));
         string uid = await pair.CreateAsync("names");
@@ -100,7 +100,7 @@ public sealed class TlsTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_peer_with_a_wrong_authority_or_an_expired_certificate_is_refused_in_words_and_without_a_hang(bool expired)
+    public async Task A_peer_with_a_wrong_authority_or_an_expired_certificate_is_refused_promptly_with_the_reason(bool expired)
     {
         using TestAuthority foreign = new("foreign-ca");
         string broken = directory.File("broken");
@@ -130,7 +130,7 @@ public sealed class TlsTests : IDisposable
             b.Log.ShouldContain("own certificate of CN=colo-agent ended at");
         }
 
-        // Serving its guest is not the certificate's business.
+        // A bad certificate does not affect the guest.
         await Guest.WriteAsync(a.GuestUri("v"), 5, "0", "64k");
     }
 
@@ -157,7 +157,7 @@ public sealed class TlsTests : IDisposable
         await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await Eventually.TrueAsync(async () => await IsAttachedAsync(pair, uid), "attached anew");
 
-        // Half a set is not taken up.
+        // An incomplete set of files is not loaded.
         await File.WriteAllTextAsync(Path.Combine(mounted, "..data", "tls.key"), "no key");
         await Eventually.TrueAsync(
             async () => await IsTakenAsync(port, after) && agent.Log.Contains("cannot reload certificate", StringComparison.Ordinal),
@@ -165,7 +165,7 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
-    public async Task An_agent_does_not_start_with_a_key_that_is_none()
+    public async Task An_agent_does_not_start_with_an_invalid_key()
     {
         string mounted = await MountedAsync("agent", TestAuthority.AgentName);
         await File.WriteAllTextAsync(Path.Combine(mounted, "..data", "tls.key"), "no key");
@@ -188,7 +188,7 @@ public sealed class TlsTests : IDisposable
         return directory.File(name);
     }
 
-    /// <summary>As a control plane does it: again, where the secondary is just beginning anew.</summary>
+    /// <summary>Retries while the secondary resets itself, as the control plane does.</summary>
     private static async Task<bool> IsAttachedAsync(AgentPair pair, string uid)
     {
         try

@@ -23,7 +23,7 @@ public class VolumeRecordFileTests : IDisposable
     }
 
     [Fact]
-    public void A_second_creation_is_not_done_and_shows_what_is_there()
+    public void A_second_creation_fails_and_returns_the_existing_record()
     {
         Records.TryCreate(First);
         RecordChange again = Records.TryCreate(First with { Primary = "c" });
@@ -62,7 +62,7 @@ public class VolumeRecordFileTests : IDisposable
     }
 
     [Fact]
-    public void A_term_never_falls()
+    public void A_term_never_decreases()
     {
         VolumeRecord first = Records.TryCreate(First with { Term = 5 }).Current!;
         Should.Throw<ArgumentException>(() => Records.TryReplace(first, first with { Term = 4 }));
@@ -83,7 +83,7 @@ public class VolumeRecordFileTests : IDisposable
     [InlineData("""{"uid":"vol-1","term":0,"primary":"a","secondary":"b","secondaryState":"InSync","revision":1}""")]
     [InlineData("""{"uid":"vol-2","term":1,"primary":"a","secondary":"b","secondaryState":"InSync","revision":1}""")]
     [InlineData("""{"uid":"vol-1","term":1,"primary":"a","secondary":"b","secondaryState":"Perhaps","revision":1}""")]
-    public void Content_that_is_no_record_is_refused_and_not_replaced(string content)
+    public void An_invalid_record_is_refused_and_not_replaced(string content)
     {
         Directory.CreateDirectory(directory.Path);
         File.WriteAllText(Records.Path, content);
@@ -93,7 +93,7 @@ public class VolumeRecordFileTests : IDisposable
     }
 
     [Fact]
-    public void A_torn_or_changed_record_is_refused_wherever_it_was_hit()
+    public void A_record_that_is_torn_or_changed_at_any_byte_is_refused()
     {
         VolumeRecord first = Records.TryCreate(First).Current!;
         byte[] good = File.ReadAllBytes(Records.Path);

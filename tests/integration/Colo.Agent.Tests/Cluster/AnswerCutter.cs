@@ -85,7 +85,7 @@ internal sealed class AnswerCutter : IAsyncDisposable
         }
         catch (Exception e) when (e is OperationCanceledException or SocketException or ObjectDisposedException)
         {
-            // Either end is gone: so is the relay.
+            // The relay ends when either side closes.
         }
     }
 

@@ -12,7 +12,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     private static readonly CancellationToken None = CancellationToken.None;
 
     [Fact]
-    public async Task The_record_of_a_volume_is_its_objects_status_from_start_over_loss_to_failover()
+    public async Task The_record_is_kept_in_the_objects_status_from_start_to_failover()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string uid = await pair.CreateAsync("disk");
@@ -22,7 +22,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         (await pair.A.StatusAsync(uid)).RecordRevision.ShouldBe(inSync.Revision);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
 
-        // The node of the primary dies; whoever controls records a takeover and promotes.
+        // The primary's node dies. The test changes the record and promotes the secondary.
         await pair.A.KillAsync();
         VolumeRecord next = inSync with { Term = 2, Primary = "b", Secondary = "a", SecondaryState = SecondaryState.Stale };
         await Should.ThrowAsync<RpcException>(async () => await StopAsync(pair.B, uid, 2));
@@ -55,7 +55,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task Without_Kubernetes_an_agent_says_so_to_whoever_names_it_as_the_arbiter()
+    public async Task An_agent_without_Kubernetes_rejects_a_record_in_Kubernetes()
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, directory.File("arb"));
@@ -67,7 +67,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task On_a_cluster_an_agent_takes_no_record_from_a_file()
+    public async Task An_agent_in_a_cluster_rejects_a_record_in_a_file()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         using TempDirectory elsewhere = new();
@@ -79,7 +79,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task While_the_API_server_is_away_a_healthy_pair_writes_on_and_a_lost_secondary_holds_writes_until_it_is_back()
+    public async Task During_an_API_outage_a_healthy_pair_keeps_writing_and_a_lost_secondary_holds_writes()
     {
         await using KubeApiServer own = await KubeApiServer.StartAsync();
         await using ClusterPair pair = await ClusterPair.StartAsync(own, "default");
@@ -87,7 +87,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         string guest = pair.A.GuestUri(uid);
         await Guest.WriteAsync(guest, 1, "0", "1M");
 
-        // A guest at work all the time: each acknowledged write is remembered and looked for at the end.
+        // The guest writes all the time. Every acknowledged write is checked at the end.
         await using AcknowledgedWriter writer = AcknowledgedWriter.Open(guest);
         await own.StopAsync();
         await writer.MoreAsync(50, "writes while the API server is away and both replicas are healthy");
@@ -120,7 +120,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_primary_that_starts_while_the_API_server_is_away_holds_its_guest_and_goes_on_when_it_is_back()
+    public async Task A_primary_that_starts_during_an_API_outage_holds_its_guest_until_the_outage_ends()
     {
         await using KubeApiServer own = await KubeApiServer.StartAsync();
         await using ClusterPair pair = await ClusterPair.StartAsync(own, "default");

@@ -7,7 +7,7 @@ namespace Colo.Agent.Tests.Cluster;
 public sealed class NodeLeaseTests(KubeApiServerFixture kube)
 {
     [Fact]
-    public async Task An_agent_says_by_its_lease_that_it_lives_and_where_it_is_reached()
+    public async Task An_agent_renews_its_lease_and_publishes_its_addresses_in_it()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         JsonNode first = await LeaseAsync(pair, "a");
@@ -23,7 +23,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_restarted_agent_takes_its_own_lease_over_and_a_deleted_one_is_made_anew()
+    public async Task A_restarted_agent_takes_over_its_lease_and_a_deleted_lease_is_recreated()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
@@ -38,7 +38,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_second_live_agent_of_the_same_node_name_ends_and_says_why_and_the_first_goes_on()
+    public async Task A_second_agent_with_the_same_node_name_exits_with_the_reason_and_the_first_continues()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string first = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
@@ -51,7 +51,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_node_that_got_new_disks_has_the_lease_once_the_former_agent_is_seen_silent()
+    public async Task An_agent_on_new_disks_takes_the_lease_after_the_former_agent_stops_renewing_it()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
@@ -63,7 +63,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_wrong_kubeconfig_ends_the_start_with_a_sentence()
+    public async Task An_invalid_kubeconfig_stops_the_agent_with_a_message()
     {
         using TempDirectory directory = new(onTmpfs: true);
         await File.WriteAllTextAsync(directory.File("kubeconfig"), "kind: Nothing");
@@ -74,7 +74,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         result.Error.ShouldStartWith("colo-agent: --kubernetes, --kubeconfig: ");
     }
 
-    /// <summary>As soon as there is one.</summary>
+    /// <summary>Waits until the Lease exists.</summary>
     private static async Task<JsonNode> LeaseAsync(ClusterPair pair, string node)
     {
         JsonNode? lease = null;

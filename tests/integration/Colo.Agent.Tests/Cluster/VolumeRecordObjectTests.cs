@@ -35,7 +35,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
-    public async Task A_record_is_created_once_replaced_and_taken_away()
+    public async Task A_record_is_created_once_then_replaced_and_deleted()
     {
         (await store.ReadAsync(None)).ShouldBeNull();
         (await store.TryCreateAsync(First, None)).ShouldBe(new RecordChange(true, First with { Revision = 1 }));
@@ -80,7 +80,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
             RecordChange winner = both.Single(c => c.Done);
             RecordChange loser = both.Single(c => !c.Done);
 
-            // The loser is told what became of it, and so is anybody who asks.
+            // The loser and every later reader see the winner's record.
             loser.Current.ShouldBe(winner.Current);
             current = (await other.ReadAsync(None)).ShouldNotBeNull();
             current.ShouldBe(winner.Current);
@@ -89,7 +89,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
-    public async Task Changes_of_everything_but_the_record_make_no_change_of_the_record_fail_and_are_not_lost()
+    public async Task Concurrent_changes_of_other_fields_are_kept_and_do_not_fail_a_change_of_the_record()
     {
         VolumeRecord current = (await store.TryCreateAsync(First, None)).Current!;
         using CancellationTokenSource enough = new();
@@ -111,7 +111,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
-    public async Task An_object_made_anew_under_the_same_name_is_not_this_volume()
+    public async Task A_recreated_object_with_the_same_name_is_another_volume()
     {
         VolumeRecord current = (await store.TryCreateAsync(First, None)).Current!;
         await kube.Admin.OutputAsync("delete", "replicatedvolume", "-n", @namespace, Name);
@@ -131,7 +131,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     [InlineData("""{"recordRevision":1,"term":1,"currentPrimary":"a","currentSecondary":"a"}""")]
     [InlineData("""{"recordRevision":1,"term":1,"currentPrimary":"a","currentSecondary":"b","secondaryState":"Sideways"}""")]
     [InlineData("""{"recordRevision":"one","term":1,"currentPrimary":"a"}""")]
-    public async Task A_status_that_is_no_record_is_refused_and_not_guessed_at(string status)
+    public async Task A_status_with_an_invalid_record_is_refused(string status)
     {
         using k8s.Kubernetes odd = VolumeObjects.Client(
             kube.Server.AdminKubeconfig, new Canned($$$"""{"metadata":{"uid":"{{{uid}}}","resourceVersion":"7"},"status":{{{status}}}}"""));
@@ -145,14 +145,14 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     [InlineData("{}")]
     [InlineData("""{"metadata":{"uid":"x"}}""")]
     [InlineData("<html>please log in</html>")]
-    public async Task An_answer_that_is_no_object_is_refused(string answer)
+    public async Task A_response_that_is_not_an_object_is_refused(string answer)
     {
         using k8s.Kubernetes odd = VolumeObjects.Client(kube.Server.AdminKubeconfig, new Canned(answer));
         await Should.ThrowAsync<InvalidDataException>(() => VolumeObjects.Store(odd, @namespace, Name, uid).ReadAsync(None));
     }
 
     [Fact]
-    public async Task A_read_asks_for_what_is_stored_and_never_for_what_is_cached()
+    public async Task A_read_bypasses_the_API_servers_cache()
     {
         List<Uri> asked = [];
         using k8s.Kubernetes observed = VolumeObjects.Client(kube.Server.AdminKubeconfig, new Recorder(asked));
@@ -170,7 +170,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
-    public async Task An_answer_that_was_lost_is_no_answer_and_the_next_read_tells_the_truth()
+    public async Task A_lost_response_fails_the_change_and_the_next_read_shows_the_result()
     {
         VolumeRecord current = (await store.TryCreateAsync(First, None)).Current!;
         await using AnswerCutter cutter = new(kube.Server.Address);
@@ -185,12 +185,12 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
         VolumeRecord written = (await far.ReadAsync(None)).ShouldNotBeNull();
         written.ShouldBe(next with { Revision = current.Revision + 1 });
 
-        // Trying again, as an agent does, is told so too.
+        // A retry, as an agent makes it, gets the same result.
         (await far.TryReplaceAsync(current, next, None)).ShouldBe(new RecordChange(false, written));
     }
 
     [Fact]
-    public async Task Without_rights_there_is_no_answer_and_the_sentence_says_why()
+    public async Task A_request_without_permission_fails_with_the_reason()
     {
         string nobody = await kube.Server.KubeconfigForUserAsync("nobody");
         using k8s.Kubernetes powerless = VolumeObjects.Client(nobody);
@@ -200,7 +200,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
-    public async Task An_API_server_that_is_down_frozen_or_starting_gives_no_answer_within_the_bound()
+    public async Task A_request_fails_in_time_if_the_API_server_is_down_frozen_or_starting()
     {
         await using KubeApiServer own = await KubeApiServer.StartAsync();
         await VolumeObjects.DefineAsync(own.Admin);
@@ -273,7 +273,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
                 body, "colo.dev", "v1alpha1", @namespace, "replicatedvolumes", Name);
     }
 
-    /// <summary>A server, or whatever stands in its way, that says one thing to everybody.</summary>
+    /// <summary>A server or proxy that returns the same response to every request.</summary>
     private sealed class Canned(string answer) : DelegatingHandler
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>

@@ -3,8 +3,8 @@ using Colo.Testing;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>Disks and state files that are not what the agent left: refused with a reason, never used, and no other volume suffers.</summary>
-public sealed class EvidenceTests : IAsyncLifetime
+/// <summary>A replaced or modified disk or state file is rejected with a reason. Other volumes are not affected.</summary>
+public sealed class RestoredFilesTests : IAsyncLifetime
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
     private AgentUnderTest agent = null!;
@@ -30,7 +30,7 @@ public sealed class EvidenceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_disk_that_was_restored_from_a_copy_is_refused_until_somebody_vouches_for_it()
+    public async Task A_restored_disk_is_refused_until_a_user_accepts_it()
     {
         string generation = (await agent.StatusAsync("v")).Generation;
         (await agent.TerminateAsync()).ShouldBe(0);
@@ -72,7 +72,7 @@ public sealed class EvidenceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_state_that_was_set_back_while_the_machine_ran_is_refused()
+    public async Task A_state_that_was_rolled_back_without_a_reboot_is_refused()
     {
         byte[] old = await File.ReadAllBytesAsync(State);
         (await agent.TerminateAsync()).ShouldBe(0);
@@ -82,7 +82,7 @@ public sealed class EvidenceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_disk_without_its_state_and_a_state_without_its_disk_are_faults_and_not_nothing()
+    public async Task A_disk_without_its_state_and_a_state_without_its_disk_are_faults()
     {
         (await agent.TerminateAsync()).ShouldBe(0);
         File.Move(State, State + ".away");
@@ -96,7 +96,7 @@ public sealed class EvidenceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_disk_that_was_put_back_after_a_power_cut_is_refused_and_one_written_before_it_by_a_clock_that_was_ahead_is_not()
+    public async Task A_disk_restored_after_a_power_cut_is_refused_but_one_with_timestamps_of_a_fast_clock_is_not()
     {
         await using AgentUnderTest machine = await AgentUnderTest.StartUnderAsync(
             ["unshare", .. Environment.IsPrivilegedProcess ? Array.Empty<string>() : ["--map-root-user"], "--mount", "bash", "-euc",
@@ -113,8 +113,8 @@ public sealed class EvidenceTests : IAsyncLifetime
         await Guest.ExpectAsync(machine.GuestUri("w"), 0x11, "0", "64k");
         await machine.KillAsync();
 
-        // This machine has run for longer than the files are old. So for the boot of its kernel they were changed in it, as after a power cut of a machine
-        // whose clock was ahead. The last probe of the former boot is as new: it was that boot which changed them.
+        // The files' timestamps fall into this boot, as after a power cut of a node whose clock was ahead.
+        // The last probe of the former boot is just as new, which shows that the former boot changed them.
         File.Delete(directory.File("boot"));
         await machine.StartAsync();
         await Guest.ExpectAsync(machine.GuestUri("w"), 0x11, "0", "64k");
@@ -129,7 +129,7 @@ public sealed class EvidenceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_record_of_a_term_below_one_that_was_seen_is_no_answer()
+    public async Task A_record_with_a_lower_term_than_was_seen_is_not_used()
     {
         VolumeRecord first = Record.Read()!;
         byte[] old = await File.ReadAllBytesAsync(Record.Path);
