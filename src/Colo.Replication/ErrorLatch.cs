@@ -2,14 +2,14 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Keeps the first error until a checkpoint takes it away; reports each one.</summary>
+/// <summary>Reports every error to the observer, and keeps the first one until a checkpoint clears it.</summary>
 internal sealed class ErrorLatch(TimeProvider time, IReplicationObserver observer)
 {
     private LatchedError? first;
 
     public LatchedError? First => Volatile.Read(ref first);
 
-    /// <summary>Returns what is latched now: this error, or the one that came before.</summary>
+    /// <returns>The latched error, which may be an earlier one.</returns>
     public LatchedError Report(ReplicationError number, BlockStatus status, string message)
     {
         LatchedError error = new(number, status, message, time.GetUtcNow());
@@ -18,7 +18,7 @@ internal sealed class ErrorLatch(TimeProvider time, IReplicationObserver observe
         return earlier ?? error;
     }
 
-    /// <summary>For a completed checkpoint: what was latched before it began is over; what came since belongs to the new epoch.</summary>
+    /// <summary>Clears the error that was latched before a checkpoint began. A later error belongs to the new epoch and stays.</summary>
     public void ClearIf(LatchedError? before)
     {
         if (before is not null)

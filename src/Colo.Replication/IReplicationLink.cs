@@ -3,42 +3,44 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The way from a primary to its secondary's replication target. Requests are queued in the order of the calls and answered by the
-/// secondary; every pending one is answered when the link is disposed or lost. Whoever attaches a link hands it over: the replica
-/// disposes it.
+/// The connection from a primary to its secondary's <see cref="ReplicationTarget"/>. Requests are sent in the order of the calls. Pending
+/// requests complete when the link is disposed or lost. The primary owns the link from the attach on.
 /// </summary>
 public interface IReplicationLink : IBlockDevice
 {
-    /// <summary>The secondary's node name, as the record spells it.</summary>
+    /// <summary>The secondary's node name in the volume record.</summary>
     string PeerNode { get; }
 
-    /// <summary>A checkpoint keeps its place among the queued requests, so that nothing needs draining.</summary>
+    /// <summary>True if a checkpoint travels in order with the requests, so that the primary need not drain them.</summary>
     bool CarriesCheckpoints { get; }
 
-    /// <summary>Ends, with the reason, when the connection is lost for good. A link that cannot tell never ends it: the next forward
-    /// fails, or times out.</summary>
+    /// <summary>
+    /// Completes with the reason when the connection is lost. If a link cannot detect that, the next forward fails or times out instead.
+    /// </summary>
     Task<string> Lost => NeverLost.Instance;
 
-    /// <summary>What the secondary said of the last checkpoint that failed, for people; null where it said only a status.</summary>
+    /// <summary>The secondary's error message for the last failed checkpoint. Null if it sent only a status.</summary>
     string? CheckpointFailure => null;
 
-    /// <summary>Sends the requests that are gathered to leave together. The thread that gathers them may hang in a write to the local disk.</summary>
+    /// <summary>Sends batched requests now. The thread that batches them may hang in a write to the local disk.</summary>
     void Push()
     {
     }
 
     /// <summary>
-    /// Closes <paramref name="epoch"/> on the secondary. Where <see cref="CarriesCheckpoints"/>, every request of this link called before
-    /// belongs to it and none called after does; otherwise it is called while no request is in flight (gRPC, QMP).
+    /// Closes the epoch on the secondary. With <see cref="CarriesCheckpoints"/>, the epoch contains exactly the requests made before this
+    /// call. Otherwise (gRPC, QMP) the primary calls it while no request is in flight.
     /// </summary>
     ValueTask<BlockStatus> CheckpointAsync(long epoch);
 
-    /// <summary>What the secondary shows of its lineage; null where it keeps none (QEMU, an older agent).</summary>
-    /// <exception cref="ReplicationException">it could not be asked.</exception>
+    /// <summary>Reads the secondary's lineage. Null if it keeps none (QEMU, an older agent).</summary>
+    /// <exception cref="ReplicationException">The secondary does not answer.</exception>
     ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => new((LineageReport?)null);
 
-    /// <summary>Tells the secondary what it will be; durable there when answered. Not called where it keeps no lineage.</summary>
-    /// <exception cref="ReplicationException">it refused, or could not be told.</exception>
+    /// <summary>
+    /// Sends the announcement and returns when the secondary has stored it. Not called if the secondary keeps no lineage.
+    /// </summary>
+    /// <exception cref="ReplicationException">The secondary rejects it or does not answer.</exception>
     ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => ValueTask.CompletedTask;
 
     /// <summary>Opens a <see cref="ChecksumDevice"/> of the secondary disk, which the caller disposes. Null if the secondary has none (QEMU, an

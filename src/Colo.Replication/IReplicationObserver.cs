@@ -3,12 +3,12 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// What a replica tells of itself, for metrics, logs and Events. Called from any thread, sometimes on the I/O path: must be quick and
-/// must not throw or call back into the replica (a wish for a checkpoint is to be queued).
+/// Receives a replica's notifications for metrics, logs and Events. Calls come from any thread, also on the I/O path. They must be quick,
+/// must not throw, and must not call the replica. Queue a requested checkpoint instead.
 /// </summary>
 public interface IReplicationObserver
 {
-    /// <summary>Each occurrence of one of the seven; <paramref name="latched"/> for the first since the last checkpoint.</summary>
+    /// <summary>Called for every error. <paramref name="latched"/> is true for the first one since the last checkpoint.</summary>
     void ErrorReported(LatchedError error, bool latched)
     {
     }
@@ -17,12 +17,12 @@ public interface IReplicationObserver
     {
     }
 
-    /// <summary>Primary: whether and how the guest is served now.</summary>
+    /// <summary>Primary only.</summary>
     void ServeStateChanged(ServeState state, string reason)
     {
     }
 
-    /// <summary>Primary: this replica has changed the arbiter's record, or read a newer one.</summary>
+    /// <summary>The primary has changed the volume record or read a newer one.</summary>
     void RecordChanged(VolumeRecord record)
     {
     }
@@ -31,28 +31,27 @@ public interface IReplicationObserver
     {
     }
 
-    /// <summary>Secondary: the buffer asks for a checkpoint; once for each reason and epoch.</summary>
+    /// <summary>The secondary requests a checkpoint, once per reason and epoch.</summary>
     void CheckpointWanted(CheckpointReason reason)
     {
     }
 
-    /// <summary>Secondary: old content saved before its first overwrite.</summary>
+    /// <summary>The secondary has saved old content to the hidden disk.</summary>
     void CopiedBeforeWrite(long bytes)
     {
     }
 
-    /// <summary>Primary: a resync began, went on, or ended.</summary>
+    /// <summary>A resync has started, progressed or ended. Primary only.</summary>
     void ResyncChanged(ResyncProgress progress)
     {
     }
 
-    /// <summary>Primary: a comparison of both disks has ended.</summary>
+    /// <summary>Primary only.</summary>
     void VerifyEnded(VerifyProgress progress)
     {
     }
 }
 
-/// <summary>Does nothing; for whoever wants no news.</summary>
 public sealed class NullObserver : IReplicationObserver
 {
     public static NullObserver Instance { get; } = new();

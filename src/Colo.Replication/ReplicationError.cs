@@ -2,22 +2,22 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>The seven errors, by the numbers of QEMU's docs/block-replication.txt.</summary>
+/// <summary>The seven errors, numbered as in QEMU's docs/block-replication.txt.</summary>
 public enum ReplicationError
 {
-    /// <summary>I/O on the primary disk: to the guest.</summary>
+    /// <summary>I/O on the primary disk failed. The guest gets the error.</summary>
     PrimaryDisk = 1,
 
-    /// <summary>A write could not be forwarded: the primary goes on alone.</summary>
+    /// <summary>A write could not be forwarded. The primary becomes degraded.</summary>
     Forward = 2,
 
     /// <summary>The old content could not be saved before a write; that write did not happen.</summary>
     Backup = 3,
 
-    /// <summary>I/O on the secondary disk.</summary>
+    /// <summary>I/O on the secondary disk failed.</summary>
     SecondaryDisk = 4,
 
-    /// <summary>I/O on the active disk: to the secondary guest.</summary>
+    /// <summary>I/O on the active disk failed. The secondary VM gets the error.</summary>
     ActiveDisk = 5,
 
     /// <summary>Hidden and active disk could not be emptied; the checkpoint fails.</summary>

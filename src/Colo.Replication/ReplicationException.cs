@@ -1,6 +1,5 @@
 namespace Colo.Replication;
 
-/// <summary>Why one of the four calls was refused or failed.</summary>
 public enum ReplicationFault
 {
     /// <summary>The call carries a lower term than this node has seen.</summary>
@@ -15,19 +14,19 @@ public enum ReplicationFault
     /// <summary>Disks that do not belong together (lengths differ, cannot be emptied).</summary>
     Mismatch,
 
-    /// <summary>The secondary's content is not known here, or is newer: it is not overwritten unless somebody says so.</summary>
+    /// <summary>The secondary's content is unknown or newer. It is overwritten only at the user's request.</summary>
     Unrelated,
 
-    /// <summary>The secondary is not what the record says; it must be recorded as Stale and be brought in sync.</summary>
+    /// <summary>The record says InSync, but the secondary is not. It must be recorded as Stale and resynced.</summary>
     NeedsResync,
 
-    /// <summary>The checkpoint did not happen; the message says why, <see cref="ReplicationException.Error"/> what was latched.</summary>
+    /// <summary>The checkpoint did not happen. <see cref="ReplicationException.Error"/> has the latched error.</summary>
     CheckpointFailed,
 
     /// <summary>The arbiter did not answer, or refused; try again.</summary>
     Arbiter,
 
-    /// <summary>One of the seven errors ended the call.</summary>
+    /// <summary>A <see cref="ReplicationError"/> ended the call.</summary>
     Failed,
 }
 
@@ -37,15 +36,11 @@ public class ReplicationException(ReplicationFault fault, string message, Latche
 {
     public ReplicationFault Fault { get; } = fault;
 
-    /// <summary>The latched error behind it, where there is one.</summary>
     public LatchedError? Error { get; } = error;
 }
 
-/// <summary>A call of a term that is over.</summary>
 public sealed class StaleTermException(Term given, Term seen)
-    : ReplicationException(ReplicationFault.StaleTerm, $"{given} is over: this node has seen {seen}")
+    : ReplicationException(ReplicationFault.StaleTerm, $"{given} is superseded: this node has seen {seen}")
 {
-    public Term Given { get; } = given;
-
     public Term Seen { get; } = seen;
 }

@@ -1,9 +1,8 @@
 namespace Colo.Replication;
 
-/// <summary>Where a replica stands; QEMU's replication stages. README.md shows the table of <see cref="ReplicationTransitions"/>.</summary>
+/// <summary>QEMU's replication stages. README.md shows the table of <see cref="ReplicationTransitions"/>.</summary>
 public enum ReplicationState
 {
-    /// <summary>Not started.</summary>
     None,
 
     Running,
@@ -21,30 +20,29 @@ public enum ReplicationEvent
 {
     Start,
 
-    /// <summary>Start of a full resync on a secondary that runs: its primary has come back.</summary>
+    /// <summary>Start before a resync. Also allowed on a running secondary whose primary has returned.</summary>
     Rebuild,
     Checkpoint,
 
-    /// <summary>Stop without failover: after its last checkpoint.</summary>
+    /// <summary>Stop without failover, after a final checkpoint.</summary>
     Stop,
 
-    /// <summary>Stop with failover where nothing is left to commit (primary, or LatestWrite).</summary>
+    /// <summary>Stop with failover if there is nothing to commit (primary, or LatestWrite).</summary>
     FailoverAtOnce,
 
-    /// <summary>Stop with failover where the buffer must be committed (LastCheckpoint).</summary>
+    /// <summary>Stop with failover if the buffer must be committed (LastCheckpoint).</summary>
     FailoverWithCommit,
     CommitDone,
     CommitFailed,
 
-    /// <summary>The replica commits again by itself, some time after a commit failed.</summary>
+    /// <summary>The replica retries a failed commit.</summary>
     CommitRepeated,
 }
 
-/// <summary>The state machine: the one place that says what follows on what.</summary>
+/// <summary>The state machine of <see cref="ReplicationState"/>.</summary>
 public static class ReplicationTransitions
 {
-    /// <summary>The state after <paramref name="what"/>; the same state means that the call does nothing, or changes no state.</summary>
-    /// <exception cref="ReplicationException"><see cref="ReplicationFault.WrongState"/>: the pair is illegal.</exception>
+    /// <exception cref="ReplicationException"><see cref="ReplicationFault.WrongState"/> if the state does not allow the event.</exception>
     public static ReplicationState Next(ReplicationState state, ReplicationEvent what) => (state, what) switch
     {
         (ReplicationState.None, ReplicationEvent.Start or ReplicationEvent.Rebuild) => ReplicationState.Running,
@@ -60,7 +58,7 @@ public static class ReplicationTransitions
 
         (ReplicationState.FailoverFailed, ReplicationEvent.CommitRepeated) => ReplicationState.Failover,
 
-        // A replica that was promoted can be asked again, as in QEMU: the manager need not know what was answered before it died.
+        // These calls are idempotent after a promotion, as in QEMU. A control plane that restarts can repeat them.
         (ReplicationState.Failover or ReplicationState.FailoverFailed or ReplicationState.Done,
             ReplicationEvent.Start or ReplicationEvent.Rebuild or ReplicationEvent.Checkpoint or ReplicationEvent.Stop
             or ReplicationEvent.FailoverAtOnce or ReplicationEvent.FailoverWithCommit) => state,
@@ -71,7 +69,7 @@ public static class ReplicationTransitions
     private static string Explain(ReplicationState state, ReplicationEvent what) => state switch
     {
         ReplicationState.None => $"{what}: replication was not started; call Start first",
-        ReplicationState.Running => $"{what}: replication runs already",
-        _ => $"{what} cannot follow on {state}",
+        ReplicationState.Running => $"{what}: replication is already running",
+        _ => $"{what} is not allowed in state {state}",
     };
 }

@@ -1,8 +1,8 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// Counts the requests in flight, and can hold new ones while those in flight end: what a checkpoint, an attach and a failover need.
-/// Holds nest; from the return of <see cref="Hold"/> on nobody enters.
+/// Counts requests in flight, and can hold new ones until those have drained. Checkpoint, attach and failover use it. Holds nest. No
+/// request enters after <see cref="Hold"/> has returned.
 /// </summary>
 internal sealed class RequestGate
 {
@@ -14,7 +14,7 @@ internal sealed class RequestGate
     private int holds;
     private long word;
 
-    /// <summary>False while held; otherwise <see cref="Exit"/> must follow.</summary>
+    /// <summary>Returns false while the gate is held. After true, the caller must call <see cref="Exit"/>.</summary>
     public bool TryEnter()
     {
         if ((Interlocked.Increment(ref word) & HeldBit) == 0)
@@ -26,7 +26,7 @@ internal sealed class RequestGate
         return false;
     }
 
-    /// <summary>After <see cref="TryEnter"/> was false: ends when it may be true.</summary>
+    /// <summary>Completes when a failed <see cref="TryEnter"/> can be retried.</summary>
     public Task Opened => Volatile.Read(ref opened).Task;
 
     public async ValueTask EnterAsync()
@@ -51,7 +51,7 @@ internal sealed class RequestGate
         {
             if (holds++ == 0)
             {
-                // Both before the bit: whoever is refused by the bit finds what to wait for.
+                // Publish both tasks before the bit, so that a request that sees the bit finds the right task to await.
                 Volatile.Write(ref opened, Pending());
                 Volatile.Write(ref drained, Pending());
                 Interlocked.Or(ref word, HeldBit);
@@ -59,7 +59,7 @@ internal sealed class RequestGate
         }
     }
 
-    /// <summary>While held: ends when no request is in flight any more.</summary>
+    /// <summary>Completes when no request is in flight. The caller must hold the gate.</summary>
     public Task DrainAsync()
     {
         TaskCompletionSource ends = Volatile.Read(ref drained);

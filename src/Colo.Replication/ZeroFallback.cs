@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Zeroes a range also on a device (a foreign NBD server) that has no write-zeroes: by writing zero bytes.</summary>
+/// <summary>Writes zero bytes to a device that does not support write-zeroes, such as a foreign NBD server.</summary>
 internal static class ZeroFallback
 {
     private const int PieceBytes = 256 << 10;

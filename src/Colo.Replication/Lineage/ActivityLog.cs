@@ -3,24 +3,24 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The extents that a primary may be writing to, durable before the first write to each: after a crash nothing outside them differs
-/// between the replicas. A write to a hot extent costs a look at one byte; only turning an extent hot, or cold, costs a sync.
+/// The set of "hot" extents that the primary may be writing to, as in DRBD. An extent is logged durably before its first write, so a crash
+/// leaves differences only in hot extents. A write to a hot extent checks one byte. Only a change of the set costs a sync.
 /// </summary>
 /// <remarks>
-/// <para>An extent is made cold first, and written off as not differing second (<see cref="IActivityOwner.SettleAsync"/>): whoever still
-/// saw it hot is then seen in flight, or has its mark in the map.</para>
+/// Eviction first marks an extent as cold and then settles it (<see cref="IActivityOwner.SettleAsync"/>). A write that still saw it hot is
+/// by then visible as in flight, or marked in the dirty map.
 /// </remarks>
 public sealed class ActivityLog
 {
-    /// <summary>4 GiB are hot at most: what a crash costs to compare again. Numbers of so many extents fit into one small write.</summary>
+    /// <summary>Limits the resync after a crash to 4 GiB. The numbers of all hot extents fit into one small write.</summary>
     public const int Capacity = 1024;
 
     public const int ExtentBytes = 4 << 20;
 
-    /// <summary>Made cold together, so that a log that is full does not flush for each new extent.</summary>
+    /// <summary>Extents are evicted in batches, so that a full log does not flush for each new extent.</summary>
     private const int VictimBatch = Capacity / 8;
 
-    /// <summary>Made hot together where writes go upwards: a sequential writer waits for a fourth of its extents.</summary>
+    /// <summary>Extents activated ahead of a sequential writer, which then waits at every fourth extent only.</summary>
     private const int ReadAhead = 3;
 
     private readonly ILineageStore store;
@@ -45,7 +45,9 @@ public sealed class ActivityLog
     internal static BlockRange RangeOf(int extent, long lengthBytes) =>
         BlockRange.FromTo((long)extent * ExtentBytes, Math.Min((long)(extent + 1) * ExtentBytes, lengthBytes));
 
-    /// <summary>True where every extent of the range is hot and stays so for this write, which is in flight or marked by now.</summary>
+    /// <summary>
+    /// True if all extents of the range are hot. They stay logged for this write, which must already be in flight or marked.
+    /// </summary>
     internal bool TryTouch(BlockRange range)
     {
         int last = (int)((range.End - 1) / ExtentBytes);
@@ -56,7 +58,7 @@ public sealed class ActivityLog
                 return false;
             }
 
-            // Not written where it says so already: the line stays shared between the writers.
+            // Skip a redundant store, so that the cache line stays shared between the writers.
             if (used[extent] == 0)
             {
                 used[extent] = 1;
@@ -66,8 +68,9 @@ public sealed class ActivityLog
         return true;
     }
 
-    /// <summary>Makes the extents of the range hot; waiters of one moment share one write. False where there is no room now: try again.</summary>
-    /// <exception cref="IOException">the log cannot be written.</exception>
+    /// <summary>Makes the extents of the range hot. Concurrent callers share one write of the log.</summary>
+    /// <returns>False if the log is full. The caller retries.</returns>
+    /// <exception cref="IOException">The log cannot be written.</exception>
     internal async ValueTask<bool> ActivateAsync(BlockRange range, IActivityOwner owner)
     {
         int first = (int)(range.Offset / ExtentBytes);
@@ -96,7 +99,7 @@ public sealed class ActivityLog
         }
     }
 
-    /// <summary>Makes cold what was not written to since the last call: an idle volume ends with an empty log.</summary>
+    /// <summary>Evicts the extents that were not written since the last call, so that an idle volume has an empty log.</summary>
     internal async ValueTask CoolAsync(IActivityOwner owner)
     {
         await mutex.WaitAsync();
@@ -122,7 +125,7 @@ public sealed class ActivityLog
         }
     }
 
-    /// <summary>Nothing is being written, and both replicas have all of it durably (or the map says what not).</summary>
+    /// <summary>No write may be in flight. Every earlier write must be durable on both replicas or marked in the dirty map.</summary>
     internal async ValueTask ClearAsync()
     {
         await mutex.WaitAsync();
@@ -156,7 +159,7 @@ public sealed class ActivityLog
         }
     }
 
-    /// <summary>Also those that are just being made cold. Until both disks are flushed, one of them may lose what it answered.</summary>
+    /// <summary>Includes extents that are being evicted. Until both disks are flushed, either may lose completed writes there.</summary>
     internal List<int> HotOrCooling()
     {
         lock (gate)
@@ -210,7 +213,7 @@ public sealed class ActivityLog
         return true;
     }
 
-    /// <summary>Those not used since the hand came by last; where all are, any.</summary>
+    /// <summary>The clock algorithm: prefers extents that were not used since the hand last passed them.</summary>
     private List<int> PickVictims(int count)
     {
         List<int> victims = [];
@@ -226,7 +229,7 @@ public sealed class ActivityLog
         return victims;
     }
 
-    /// <summary>What became cold. The rest is as hot as it was; the log on disk still has all of them.</summary>
+    /// <summary>Returns the evicted extents. The others are hot again. The stored log still has all of them.</summary>
     private async ValueTask<List<int>> EvictAsync(List<int> victims, IActivityOwner owner)
     {
         lock (gate)
@@ -261,10 +264,11 @@ public sealed class ActivityLog
     }
 }
 
-/// <summary>Who writes to the extents.</summary>
 internal interface IActivityOwner
 {
-    /// <summary>Those of <paramref name="extents"/> in which nothing differs, nor can after a crash, except where the map says so durably.
-    /// None of them takes a new write meanwhile.</summary>
+    /// <summary>
+    /// Returns the extents that may leave the log: even after a crash, they differ only in grains that are durably marked in the dirty map.
+    /// No new write to these extents starts meanwhile.
+    /// </summary>
     ValueTask<IReadOnlyCollection<int>> SettleAsync(IReadOnlyCollection<int> extents);
 }

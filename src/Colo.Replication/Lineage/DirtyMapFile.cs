@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The map of dirty grains, in memory and in its file. A bit is in the file before it is in memory, so whoever finds it set need not wait;
-/// it is cleared in memory first, so a crash errs towards set.
+/// The bitmap of dirty grains, in memory and in a file. A bit is set in the file first, so a writer that finds it set in memory need not
+/// wait. A bit is cleared in memory first, so a crash can only leave too many bits set.
 /// </summary>
 internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
 {
@@ -24,7 +24,7 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
 
     public DirtyBitmap Dirty { get; } = new(lengthBytes, GrainBytes);
 
-    /// <summary>Of whom bits may be cleared.</summary>
+    /// <summary>The number of the only attachment that may clear bits.</summary>
     public long Attachment => Volatile.Read(ref attachment);
 
     public async ValueTask LoadAsync()
@@ -38,7 +38,6 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         }
     }
 
-    /// <summary>False where it could not be stored.</summary>
     public bool TryMark(BlockRange range)
     {
         if (Dirty.IsAllSet(range))
@@ -99,7 +98,7 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         }
     }
 
-    /// <summary>Whoever might still clear bits may not any more.</summary>
+    /// <summary>Prevents earlier attachments from clearing bits.</summary>
     public void BeginAttachment()
     {
         lock (gate)
@@ -108,7 +107,6 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         }
     }
 
-    /// <summary>All zero, in memory and in the file.</summary>
     public async ValueTask EraseAsync()
     {
         lock (gate)
@@ -126,7 +124,7 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
 
     public ValueTask SyncAsync() => store.SyncMapAsync();
 
-    /// <summary>Writes the units of the range, which lies in one piece; with the gate held.</summary>
+    /// <summary>Writes the map units that cover the range. The range must lie in one piece, and the caller must hold the lock.</summary>
     private void Store(BlockRange part, bool set)
     {
         long firstGrain = part.Offset / GrainBytes;

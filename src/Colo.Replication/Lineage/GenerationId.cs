@@ -1,12 +1,12 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// Names one line of content of a volume (DRBD's data generation): drawn anew whenever a replica begins to take writes that another one
-/// does not get. Two replicas with the same one hold the same. The default value names nothing.
+/// Identifies the content of a replica, like DRBD's data generation. A replica creates a new ID before it accepts writes that the other one
+/// does not get. Replicas with the same ID hold the same data.
 /// </summary>
 public readonly record struct GenerationId(Guid Value)
 {
-    /// <summary>A new disk, or one whose content nobody can vouch for.</summary>
+    /// <summary>The disk is new, or its content is unknown.</summary>
     public static GenerationId None => default;
 
     public bool IsNone => Value == Guid.Empty;

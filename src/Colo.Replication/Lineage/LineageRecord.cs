@@ -1,45 +1,49 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// Where a replica's content comes from, as its node remembers it over any crash. Small, replaced whole; the grains are in the map beside
-/// it (<see cref="ILineageStore"/>).
+/// The generation history of a replica. It is small, survives any crash, and is replaced atomically (<see cref="ILineageStore"/>).
 /// </summary>
 public sealed record LineageRecord
 {
-    /// <summary>As many former generations are remembered. Each outage adds two; those that a copy may still have are kept longer than the others.</summary>
+    /// <summary>Maximum number of former generations. Each outage adds two. Those in <see cref="Copies"/> are kept longer.</summary>
     public const int MaxHistory = 16;
 
-    /// <summary>On as many nodes an old copy is known by its generation. Half of the history, so that it has room for new ones.</summary>
+    /// <summary>Maximum length of <see cref="Copies"/>. Half of the history stays free for new generations.</summary>
     public const int MaxCopies = 8;
 
     public static LineageRecord Empty { get; } = new();
 
-    /// <summary>Under which <see cref="Current"/> was begun or taken over.</summary>
+    /// <summary>The term in which this replica created or received <see cref="Current"/>.</summary>
     public long Term { get; init; }
 
-    /// <summary>Of the content; None: new, or unknown.</summary>
+    /// <summary>The generation of the disk's content. None if the disk is new or its content is unknown.</summary>
     public GenerationId Current { get; init; }
 
-    /// <summary>The generation since which the map holds every grain that was changed; None: no map is kept.</summary>
+    /// <summary>The generation since which the dirty map has every changed grain. None if no map is kept.</summary>
     public GenerationId Base { get; init; }
 
-    /// <summary>A secondary that is being filled: the disk is a mixture of <see cref="Current"/> and this.</summary>
+    /// <summary>
+    /// The generation that a resync is copying to this disk. Until it ends, the disk is a mixture of it and <see cref="Current"/>.
+    /// </summary>
     public GenerationId Target { get; init; }
 
     /// <summary>Which generation the copy on another node had when it was last attached, the latest first. That node may come back after years.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
 
-    /// <summary>See <see cref="Colo.Contracts.VolumeRecord.Content"/>: what the record says, as far as this replica has seen it.</summary>
+    /// <summary>The last <see cref="Colo.Contracts.VolumeRecord.Content"/> that this replica has seen.</summary>
     public GenerationId Recorded { get; init; }
 
     /// <summary>Former values of <see cref="Current"/>, newest first.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
-    /// <summary>A primary that forwards, or may: what it has in flight may be on one side only. False where it is recorded that it is alone.</summary>
+    /// <summary>
+    /// This primary may be forwarding, so writes in flight may be on one disk only. False once it is recorded as degraded.
+    /// </summary>
     public bool Attached { get; init; }
 
-    /// <summary>It served as a primary without a secondary in sync, and no other copy has been equal since. So it may be the only one that has
-    /// some acknowledged writes.</summary>
+    /// <summary>
+    /// This copy served as a degraded primary and has not been resynced since. It may be the only one with some acknowledged writes.
+    /// </summary>
     public bool ServedAlone { get; init; }
 
     /// <summary>The node lost power, or a flush of the disk failed, while the other copy was in sync. So this copy may lack acknowledged writes that the
@@ -49,13 +53,13 @@ public sealed record LineageRecord
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
-    /// <summary>Extents that differ from the secondary where that one has lost what it had answered and not flushed.</summary>
+    /// <summary>Extents that the secondary had not flushed. They differ if it loses its write cache.</summary>
     public IReadOnlyList<int> AtRisk { get; init; } = [];
 
-    /// <summary>Names an unbroken life of this copy: changes where answered writes may have been lost, with the machine.</summary>
+    /// <summary>Changes whenever this copy may have lost completed writes, for example with a reboot.</summary>
     public string Life { get; init; } = "";
 
-    /// <summary>The other replica of the last attach: its node, its life, and how far its own record had come.</summary>
+    /// <summary>The other replica at the last attach. The next three properties are its Life, Writes and Copy at that time.</summary>
     public string PeerNode { get; init; } = "";
 
     public string PeerLife { get; init; } = "";
@@ -64,17 +68,19 @@ public sealed record LineageRecord
 
     public GenerationId PeerCopy { get; init; }
 
-    /// <summary>Names this copy since it was created. None: an older agent created it.</summary>
+    /// <summary>Identifies this copy from its creation on. None if an older agent created it.</summary>
     public GenerationId Copy { get; init; }
 
-    /// <summary>How often this record was written: one that is put back from an old copy has fewer than its peer remembers.</summary>
+    /// <summary>Counts the writes of this record. A record restored from a backup has a lower count than its peer remembers.</summary>
     public long Writes { get; init; }
 
-    /// <summary>This copy has, or had, the content that a record names. Otherwise it is an older one.</summary>
+    /// <summary>True if this copy has or had the generation that the volume record names. Otherwise it is outdated.</summary>
     public bool Knows(string recordedContent) =>
         recordedContent.Length == 0 || History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent);
 
-    /// <summary>The other node has shown a newer state of its copy before, so an old one was put back. Another copy on that node begins at 0.</summary>
+    /// <summary>
+    /// True if the peer reported a higher count before, so its state was restored from a backup. A new copy on that node starts at 0.
+    /// </summary>
     internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>
         node == PeerNode && writes < PeerWrites && (copy == PeerCopy || copy.IsNone || PeerCopy.IsNone);
 
@@ -82,14 +88,14 @@ public sealed record LineageRecord
     internal LineageRecord Begin(GenerationId next) =>
         Current == next ? this : Current.IsNone ? this with { Current = next } : this with { Current = next, History = Bounded([Current, .. History]) };
 
-    /// <summary>Whatever the secondary holds is called <paramref name="name"/>, and the map begins there.</summary>
+    /// <summary>Assigns a generation to whatever the secondary holds, and starts the dirty map there.</summary>
     internal LineageRecord BeginMapAt(GenerationId name)
     {
         LineageRecord next = this with { Base = name };
         return next with { History = next.Bounded([name, .. History]) };
     }
 
-    /// <summary>Takes over what the primary knows of the content that this copy has, or will have.</summary>
+    /// <summary>Merges the primary's history into this one.</summary>
     internal LineageRecord WithHistoryOf(LineageAnnouncement announcement)
     {
         LineageRecord next = (this with { Copies = announcement.Copies }).WithCopy(announcement.PrimaryNode, announcement.To);
@@ -99,7 +105,10 @@ public sealed record LineageRecord
     internal LineageRecord WithCopy(string node, GenerationId content) =>
         this with { Copies = [new(node, content), .. Copies.Where(c => c.Node != node).Take(MaxCopies - 1)] };
 
-    /// <summary>Forgets the oldest, except the base of the map and what another copy may have. The order stays: a map is good for all that is newer than its base.</summary>
+    /// <summary>
+    /// Drops the oldest generations, except the map's base and those that another copy may have. Keeps the order, because the map covers
+    /// all generations that are newer than its base.
+    /// </summary>
     private List<GenerationId> Bounded(IEnumerable<GenerationId> newestFirst)
     {
         List<GenerationId> history = [.. newestFirst.Distinct()];
@@ -115,27 +124,23 @@ public sealed record LineageRecord
     }
 }
 
-/// <param name="Node">Where it is.</param>
-/// <param name="Content">The generation that it had when it was last attached.</param>
 public readonly record struct OtherCopy(string Node, GenerationId Content);
 
-/// <summary>What a secondary shows of itself to a primary that attaches it.</summary>
-/// <param name="Record">Its lineage.</param>
-/// <param name="Dirty">Grains that it may hold otherwise than its generation says: written while it was primary. Null: none.</param>
+/// <summary>What a secondary reports to the primary that attaches it.</summary>
+/// <param name="Dirty">Grains that may differ from its generation, because it wrote them as a primary. Null if there are none.</param>
 public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap? Dirty);
 
-/// <summary>What a primary tells a secondary before its first write; durable there before it is answered.</summary>
-/// <param name="Term">Of the primary.</param>
-/// <param name="From">What the secondary's present content is called from now on.</param>
-/// <param name="To">What it will be at the end of the resync, which is its next checkpoint.</param>
-/// <param name="IsEqual">It is that already: nothing is copied.</param>
-/// <param name="PrimaryNode">Who says so.</param>
-/// <param name="PrimaryWrites">How far the primary's own record has come.</param>
+/// <summary>What a primary sends to a secondary before the first write. The secondary stores it durably before it answers.</summary>
+/// <param name="From">The generation assigned to the secondary's current content.</param>
+/// <param name="To">The secondary's generation after the checkpoint that ends the resync.</param>
+/// <param name="IsEqual">The secondary already has that content, so nothing is copied.</param>
+/// <param name="PrimaryWrites">The primary's <see cref="LineageRecord.Writes"/>.</param>
 public sealed record LineageAnnouncement(
     Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode, long PrimaryWrites)
 {
-    /// <summary>Former generations of the primary. The secondary takes them over, so that it knows the primary's other copies when it is the primary
-    /// itself. An older agent sends none.</summary>
+    /// <summary>
+    /// The primary's former generations. The secondary needs them to recognize other copies after a failover. An older agent sends none.
+    /// </summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
     /// <summary>See <see cref="LineageRecord.Copy"/>.</summary>

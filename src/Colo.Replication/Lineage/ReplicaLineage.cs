@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// One replica's lineage: the generation of its content, the map of what changed since the other replica was last equal, and the activity
-/// log. Opened once for a replica and handed to whichever role it has; what it says is durable before anybody acts upon it.
+/// A replica's lineage: its generations, its dirty map and its activity log. It is opened once per replica and used in either role. Every
+/// change is durable before it takes effect.
 /// </summary>
 public sealed class ReplicaLineage
 {
@@ -38,16 +38,14 @@ public sealed class ReplicaLineage
 
     internal ActivityLog Activity { get; }
 
-    /// <summary>Where a failover replaced newer content by older. Known until both copies are equal, or the process ends.</summary>
+    /// <summary>The ranges that a failover reverted to older content. Kept until both copies are equal or the process ends.</summary>
     internal IReadOnlyList<BlockRange> RolledBack { get; private set; } = [];
 
-    /// <summary>A map is kept: every write alone must be marked first.</summary>
+    /// <summary>True if a dirty map is kept. A degraded primary must then mark every write before it starts.</summary>
     internal bool IsTracking => Volatile.Read(ref isTracking);
 
-    /// <param name="store">Of this replica.</param>
-    /// <param name="lengthBytes">Of its disk.</param>
-    /// <param name="life">Changes where answered writes of this copy may have been lost: with the machine, not with the process.</param>
-    /// <param name="draw">Where generations come from; random where not given.</param>
+    /// <param name="life">See <see cref="LineageRecord.Life"/>. A restart of the process does not change it.</param>
+    /// <param name="newGeneration">Creates generation IDs. The default creates random ones.</param>
     public static async ValueTask<ReplicaLineage> OpenAsync(
         ILineageStore store, long lengthBytes, string life, Func<GenerationId>? newGeneration = null)
     {
@@ -59,14 +57,14 @@ public sealed class ReplicaLineage
         }
         else
         {
-            // Bits of an outage that is over, or of one whose beginning was not recorded: the activity log has those.
+            // Any bits are left from an outage that has ended, or whose start was not recorded. The activity log covers the latter.
             await lineage.map.EraseAsync();
         }
 
         return lineage;
     }
 
-    /// <summary>For whoever brings a content from elsewhere (an older agent, a restored file): nobody may take it for what it was.</summary>
+    /// <summary>Erases the current generation, because the disk changes without tracking (an older agent, a restored file).</summary>
     public ValueTask ForgetAsync() => ChangeAsync(async () =>
     {
         await WriteAsync(record.Begin(default) with { Base = default, Target = default, Attached = false, MayMissWrites = false, Suspects = [], AtRisk = [] });
@@ -74,7 +72,7 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
-    /// <summary>For a disk that holds parts of two moments: it counts as new, and any primary may fill it.</summary>
+    /// <summary>Makes an inconsistent disk count as new, so that any primary may overwrite it.</summary>
     public ValueTask ResetAsync() => ChangeAsync(async () =>
     {
         await WriteAsync(LineageRecord.Empty with
@@ -90,17 +88,18 @@ public sealed class ReplicaLineage
     public ValueTask CheckLifeAsync() => ChangeAsync(() =>
         record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask : WriteAsync(record with { MayMissWrites = true }));
 
-    /// <summary>Closed in order, with nothing in flight and both replicas flushed.</summary>
+    /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
     {
         await store.SyncMapAsync();
         await Activity.ClearAsync();
     }
 
-    /// <summary>The content that the volume's record names. It is stored with the next change, because only a change could forget this generation.</summary>
+    /// <summary>
+    /// Remembers the generation that the volume record names. It is stored with the next change, because only a change could drop it.
+    /// </summary>
     internal void NoteRecorded(string content) => recorded = Guid.TryParseExact(content, "N", out Guid id) ? new(id) : default;
 
-    /// <summary>For the primary that attaches this replica.</summary>
     public LineageReport Report()
     {
         LineageRecord now = Record with { Life = life };
@@ -112,19 +111,21 @@ public sealed class ReplicaLineage
             SetExtents(dirty, Activity.Hot());
             SetExtents(dirty, now.Suspects);
 
-            // The primary that asks may have been the secondary then, and its node may have lost power since: what it had not flushed is here alone.
+            // The caller may be the former secondary, and may have lost power since. Then only this copy has what it had not flushed.
             SetExtents(dirty, now.AtRisk);
         }
 
         return new(now, dirty);
     }
 
-    /// <summary>This replica serves as primary of <paramref name="term"/>. A new one begins a generation; what a crash left in doubt is kept.</summary>
+    /// <summary>
+    /// Called when the replica opens as primary. A new term begins a generation. Extents that a crash left in doubt are kept.
+    /// </summary>
     internal ValueTask BeginTermAsync(Term term) => ChangeAsync(async () =>
     {
         if (!record.Target.IsNone)
         {
-            throw new ReplicationException(ReplicationFault.Failed, "this copy was being filled: its disk holds parts of two moments");
+            throw new ReplicationException(ReplicationFault.Failed, "this copy is inconsistent because its resync did not complete");
         }
 
         IReadOnlyList<int> leftover = Activity.Hot();
@@ -139,7 +140,7 @@ public sealed class ReplicaLineage
         }
         else if (leftover.Count > 0 && IsTracking && record.Life != life)
         {
-            // The machine went down: marks behind the last sync may be lost with it.
+            // The machine went down, so marks made after the last sync may be lost.
             MarkExtents(leftover);
         }
 
@@ -171,11 +172,11 @@ public sealed class ReplicaLineage
     });
 
     /// <summary>
-    /// The record says that this primary has no secondary in sync: from here on writes are marked. Called after that record and before
-    /// the first acknowledgement alone.
+    /// Starts the dirty map. Called after the volume record says that no secondary is in sync, and before the first degraded write is
+    /// acknowledged.
     /// </summary>
-    /// <param name="inFlight">What may be on one side only.</param>
-    /// <param name="peerMayHaveLostWrites">Its disk failed. The next attach copies what was not flushed there.</param>
+    /// <param name="inFlight">Ranges that may have been written on one disk only.</param>
+    /// <param name="peerMayHaveLostWrites">The secondary's disk failed. The next attach copies what was not flushed there.</param>
     internal ValueTask DegradeAsync(IEnumerable<BlockRange> inFlight, bool peerMayHaveLostWrites) => ChangeAsync(async () =>
     {
         map.BeginAttachment();
@@ -204,8 +205,9 @@ public sealed class ReplicaLineage
         });
     });
 
-    /// <summary>Before a secondary's first byte: its own dirty grains are now this map's, and the map is kept until <see cref="TryEndAsync"/>.</summary>
-    /// <returns>What to tell the secondary.</returns>
+    /// <summary>
+    /// Merges the secondary's dirty grains into this map before anything is copied. The map is kept until <see cref="TryEndAsync"/>.
+    /// </summary>
     internal ValueTask<LineageAnnouncement> BeginAttachAsync(AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
     {
         bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode;
@@ -227,13 +229,13 @@ public sealed class ReplicaLineage
         GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.Current : newGeneration();
         if (!record.Attached || !isNamed)
         {
-            // A new generation: an old copy that is put back later has only the former one.
+            // Begin a generation, so that a backup from before this attach can be recognized.
             next = next.Begin(newGeneration());
         }
 
         if (!isNamed)
         {
-            // A name for whatever the secondary holds: an interrupted copy is then found again by it.
+            // Give the secondary's content a generation, so that an interrupted resync can resume.
             next = next.BeginMapAt(from);
         }
 
@@ -261,17 +263,21 @@ public sealed class ReplicaLineage
         return Announcement(node, from, plan == AttachPlan.Equal);
     });
 
-    /// <summary>The secondary has taken the announcement, and has noted it: a copy of it that has not is an older one. Before the first byte,
-    /// and before any bit is cleared.</summary>
+    /// <summary>
+    /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
+    /// copied and before any bit is cleared.
+    /// </summary>
     internal ValueTask AnnouncedToPeerAsync() => ChangeAsync(() => WriteAsync(record.WithCopy(record.PeerNode, record.Current) with { PeerWrites = record.PeerWrites + 1 }));
 
-    /// <summary>Names the attachment that begins; only it may clear bits, and only until the primary goes alone.</summary>
+    /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
     internal long CurrentAttachment => map.Attachment;
 
-    /// <summary>After the target's durable answer for these grains.</summary>
+    /// <summary>Clears the bits of grains that are durable on the secondary.</summary>
     internal void Copied(long attachment, IEnumerable<BlockRange> ranges) => map.Clear(attachment, ranges);
 
-    /// <summary>Both are equal, durably, and the secondary has been told so. False where this primary is alone again.</summary>
+    /// <summary>
+    /// Ends the dirty map once both disks are durably equal and the secondary knows it. False if the primary has degraded again.
+    /// </summary>
     internal ValueTask<bool> TryEndAsync(long attachment) => ChangeAsync(async () =>
     {
         if (attachment != map.Attachment)
@@ -285,20 +291,20 @@ public sealed class ReplicaLineage
         return true;
     });
 
-    /// <summary>False where the mark cannot be stored: the write must not happen.</summary>
+    /// <summary>Returns false if the mark cannot be stored. The write must not start then.</summary>
     internal bool TryMark(BlockRange range) => map.TryMark(range);
 
     internal ValueTask SyncMarksAsync() => map.SyncAsync();
 
-    /// <summary>Secondary: what its primary says that it is, or will be.</summary>
-    /// <exception cref="ReplicationException">the primary's record is older than one that was shown before.</exception>
+    /// <summary>Stores the primary's announcement on the secondary.</summary>
+    /// <exception cref="ReplicationException">The primary has announced a newer state before.</exception>
     internal ValueTask AcceptAnnouncementAsync(LineageAnnouncement announcement) => ChangeAsync(async () =>
     {
         if (record.HasSeenNewer(announcement.PrimaryNode, announcement.PrimaryCopy, announcement.PrimaryWrites))
         {
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, and had been at {record.PeerWrites}: an old copy was put back");
+                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, but was already at {record.PeerWrites}: it was restored from an old copy");
         }
 
         await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
@@ -320,7 +326,7 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
-    /// <summary>Secondary: the resync has ended, and everything is durable here.</summary>
+    /// <summary>Called on the secondary when a resync has ended and its disk is flushed.</summary>
     internal ValueTask CompleteResyncAsync() => ChangeAsync(async () =>
     {
         if (!record.Target.IsNone)
@@ -329,7 +335,7 @@ public sealed class ReplicaLineage
         }
     });
 
-    /// <summary>Secondary: its disk goes back to an older content in these ranges; the primary's map knows nothing of it.</summary>
+    /// <summary>Marks ranges that a failover reverts to older content. The former primary's map does not have them.</summary>
     internal ValueTask RollBackAsync(IEnumerable<BlockRange> ranges) => ChangeAsync(async () =>
     {
         if (record.Current.IsNone)
@@ -347,7 +353,6 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(newGeneration()) with { Base = record.Base.IsNone ? record.Current : record.Base, Target = default });
     });
 
-    /// <summary>What this primary tells its secondary, after it was stored here.</summary>
     private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes) { PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies };
 
@@ -410,10 +415,10 @@ public sealed class ReplicaLineage
     }
 }
 
-/// <summary>How a secondary is attached, for its lineage.</summary>
+/// <summary>What an attach means for the lineage.</summary>
 internal enum AttachPlan
 {
-    /// <summary>It was in sync by the record, and still is (or is re-copied beside): nothing begins.</summary>
+    /// <summary>The record says InSync and stays so, also during a recopy. No generation begins.</summary>
     Rejoin,
 
     /// <summary>The caller knows that both are equal.</summary>

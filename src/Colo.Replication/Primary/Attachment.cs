@@ -15,20 +15,20 @@ public enum AttachMode
     /// README.md, "After a crash of the primary".</summary>
     Recopy,
 
-    /// <summary>As the lineages of both say: nothing, what differs, or everything. An unknown lineage is refused.</summary>
+    /// <summary>The lineages decide whether nothing, the differences or everything is copied. An unknown lineage is rejected.</summary>
     Auto,
 
-    /// <summary>As Auto, for a secondary that the record says is in sync: refused (NeedsResync) where it is not.</summary>
+    /// <summary>Like Auto, for a secondary that is recorded as InSync. Fails with NeedsResync if it is not in sync.</summary>
     Rejoin,
 
-    /// <summary>What the maps and activity logs of both sides say; never asked for, but what Auto may come to.</summary>
+    /// <summary>Copies what the dirty maps and activity logs of both sides name. It is a result of Auto and is never requested.</summary>
     Bitmap,
 }
 
-/// <summary>A secondary from its attach to its loss: the link, and what is known of its content.</summary>
+/// <summary>An attached secondary: its link, and what is known about its content.</summary>
 internal sealed class Attachment(IReplicationLink link, ResyncDecision decision, long lengthBytes, ReplicaLineage? lineage)
 {
-    /// <summary>Grain of <see cref="Unsure"/>: small, because a guest's read waits for one of them.</summary>
+    /// <summary>Small, because a guest read may wait for the copy of one grain.</summary>
     private const int InDoubtGrainBytes = 64 << 10;
 
     private readonly CancellationTokenSource stop = new();
@@ -39,13 +39,13 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 
     public AttachMode Mode { get; } = decision.Mode;
 
-    /// <summary>The secondary knows the generation of its content. False: it keeps no lineage.</summary>
+    /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
 
-    /// <summary>What tells this attachment from a later one, for the lineage's map.</summary>
+    /// <summary>See <see cref="ReplicaLineage.CurrentAttachment"/>.</summary>
     public long Number { get; } = lineage?.CurrentAttachment ?? 0;
 
-    /// <summary>What is to be copied. Bits of the lineage's own map are cleared by it alone, after the target's durable answer.</summary>
+    /// <summary>The grains to copy. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>
     public DirtyBitmap? ToCopy => Mode switch
     {
         AttachMode.Recopy => InDoubt,
@@ -53,22 +53,20 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
         _ => null,
     };
 
-    /// <summary>Holds everything that the local disk holds: may be read where the local disk fails.</summary>
+    /// <summary>The secondary has all data, so it can serve reads that fail on the local disk.</summary>
     public bool IsReadable { get; set; } = decision.Mode is AttachMode.None or AttachMode.Recopy;
 
-    /// <summary>Recopy: grains that may differ, because they were in flight at the crash.</summary>
+    /// <summary>For a recopy, the grains that may have been in flight at the crash.</summary>
     public DirtyBitmap? InDoubt { get; } =
         decision.Mode == AttachMode.Recopy ? Of(decision.InDoubt, lengthBytes) : null;
 
     public long RolledBackBytes { get; } = decision.RolledBackBytes(lineage?.RolledBack ?? []);
 
-    /// <summary>Cancelled when the link is given up.</summary>
     public CancellationToken Stopped => stop.Token;
 
     public void Stop() => stop.Cancel();
 
-    /// <param name="extents">Of the activity log; null: all.</param>
-    /// <param name="lengthBytes">Of the device.</param>
+    /// <param name="extents">Extents of the activity log. Null means the whole disk.</param>
     private static DirtyBitmap Of(IReadOnlyList<int>? extents, long lengthBytes)
     {
         DirtyBitmap bitmap = new(lengthBytes, InDoubtGrainBytes);
@@ -88,13 +86,12 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 
 /// <summary>How a secondary is brought in sync.</summary>
 /// <param name="Mode">None, Recopy, Bitmap or Full.</param>
-/// <param name="Plan">The same for the lineage.</param>
-/// <param name="Peer">What the secondary shows; null where it keeps no lineage.</param>
-/// <param name="Unsure">Recopy: what may differ; null: anything may.</param>
+/// <param name="Peer">Null if the secondary keeps no lineage.</param>
+/// <param name="InDoubt">For a recopy, the extents that may differ. Null means all.</param>
 internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageReport? Peer, IReadOnlyList<int>? InDoubt = null)
 {
-    /// <summary>Blocks that the secondary changed alone, as primary of an older term: what only it had is overwritten.</summary>
-    /// <param name="givenUp">What a resync had copied from it, and the failover replaced by older content. The secondary's map does not have it any more.</param>
+    /// <summary>Counts the bytes that the secondary wrote as a degraded primary of an older term, and that the resync overwrites.</summary>
+    /// <param name="givenUp">Ranges that a resync had copied from it and the failover reverted. Its map no longer has them.</param>
     public long RolledBackBytes(IReadOnlyList<BlockRange> givenUp)
     {
         if (Plan is not (AttachPlan.Bitmap or AttachPlan.Full) || Peer is not { Record.Base.IsNone: false, Dirty: { } dirty })

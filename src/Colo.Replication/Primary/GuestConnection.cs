@@ -34,7 +34,7 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
 
     public void End()
     {
-        // In this order: a request whose answer is about to be held is found by one of the two.
+        // Keep this order. A request that is about to be held then either sees HasEnded or is found by EndHeld.
         ended.TrySetResult();
         serve.EndHeld(this);
     }

@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Where the secondary may differ from the primary's disk: since a crash, after a local error, or by writes that it never got. Null and false
-/// in the usual case, so that a read costs two loads.
+/// Tracks where the disks may differ after a crash or a local error. The bitmaps are normally null, so the check costs a read only two
+/// loads.
 /// </summary>
 internal sealed class OutOfSyncRegions(long lengthBytes)
 {
@@ -14,21 +14,25 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     private DirtyBitmap? localFailed;
     private DirtyBitmap? toRepair;
 
-    /// <summary>What may differ from the secondary since a crash: until all of it was made equal, or the secondary is recorded as Stale.</summary>
+    /// <summary>Grains that may differ since a crash. Kept until they are recopied or the secondary is recorded as Stale.</summary>
     public DirtyBitmap? InDoubt
     {
         get => Volatile.Read(ref inDoubt);
         set => Volatile.Write(ref inDoubt, value);
     }
 
-    /// <summary>What only the secondary holds, because the local disk neither took the write nor reads: until a write succeeds there. The guest reads
-    /// it from the secondary, because the local disk may read again with older content.</summary>
+    /// <summary>
+    /// Grains that only the secondary has, because a local write failed. The local disk may return older content, so the guest reads them
+    /// from the secondary until a local write succeeds.
+    /// </summary>
     public DirtyBitmap? LocalFailed => Volatile.Read(ref localFailed);
 
-    /// <summary><see cref="LocalFailed"/>, and what the local disk could not read although both disks hold the same: until a write succeeds there.</summary>
+    /// <summary>
+    /// <see cref="LocalFailed"/> plus the grains that the local disk could not read. A successful local write clears them.
+    /// </summary>
     public DirtyBitmap? ToRepair => Volatile.Read(ref toRepair);
 
-    /// <summary>Writes were acknowledged without a secondary since this replica was opened: a full resync is needed.</summary>
+    /// <summary>Writes were acknowledged without a secondary since this replica was opened, so an attach needs a resync.</summary>
     public bool HasWrittenDegraded { get; set; }
 
     public void MarkLocalFailed(BlockRange range)
@@ -46,7 +50,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
         ToRepair?.Clear(range);
     }
 
-    /// <summary>The secondary is gone, and the record says so: what differs from it no longer matters.</summary>
+    /// <summary>Drops the bitmaps. They no longer matter once the secondary is recorded as Stale.</summary>
     public void Forget()
     {
         Volatile.Write(ref localFailed, null);

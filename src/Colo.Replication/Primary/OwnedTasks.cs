@@ -1,6 +1,6 @@
 namespace Colo.Replication;
 
-/// <summary>What runs beside the calls: every task is owned here from its start, and <see cref="EndAsync"/> waits for all of them.</summary>
+/// <summary>The background tasks of a primary. <see cref="EndAsync"/> waits for all of them.</summary>
 internal sealed class OwnedTasks
 {
     private readonly CancellationTokenSource closing = new();

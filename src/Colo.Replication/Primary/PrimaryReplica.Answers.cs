@@ -2,15 +2,13 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// When both disks have answered a request: whether the guest may be told so.
-/// </summary>
+/// <summary>Decides whether a request is acknowledged to the guest after both disks have answered it.</summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Less than the shortest heartbeatTimeout that a volume may have (500 ms). No primary is replaced sooner.</summary>
+    /// <summary>Below the minimum heartbeatTimeout of a volume (500 ms). No primary is replaced sooner.</summary>
     private static readonly TimeSpan MaxAnswerAge = TimeSpan.FromMilliseconds(400);
 
-    /// <summary>The secondary is asked by a small read. What it reads does not matter.</summary>
+    /// <summary>Size of the read that probes the secondary. The data is ignored.</summary>
     private const int ProbeBytes = 4096;
 
     private readonly Lock lateGate = new();
@@ -20,7 +18,7 @@ public sealed partial class PrimaryReplica
 
     bool IQuorumOwner.TryAcknowledge(QuorumRequest request)
     {
-        // Checked here, at acknowledgement: a request that was forwarded before the term was superseded may be answered after.
+        // Check the state now, because the term may have been superseded since the request was forwarded.
         if (request.Local != BlockStatus.Ok
             || request.Remote != BlockStatus.Ok
             || serve.State != ServeState.Replicating
@@ -40,8 +38,8 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// A request that cannot be acknowledged at once. A disk that cannot zero gets zero bytes. If the secondary failed, the primary gives it up. If the local disk
-    /// failed, the guest reads from the secondary from now on. A late answer is checked.
+    /// A disk that cannot zero gets zero bytes. If the secondary failed, the primary degrades. If the local disk failed, read repair
+    /// starts. A late answer is held until the term is confirmed.
     /// </summary>
     void IQuorumOwner.HandleFailedOrLate(QuorumRequest request)
     {
@@ -56,7 +54,7 @@ public sealed partial class PrimaryReplica
         if (request.Remote != BlockStatus.Ok)
         {
             ForwardFailed(
-                $"forward of {Describe(request)} was answered {request.Remote}",
+                $"{Describe(request)} failed on the secondary: {request.Remote}",
                 request.Remote,
                 isFlush: request.Kind == RequestKind.Flush || (request.Flags & RequestFlags.ForceUnitAccess) != 0);
         }
@@ -105,16 +103,16 @@ public sealed partial class PrimaryReplica
             request.Local = await ZeroFallback.WriteBytesAsync(local, request.Range, request.Flags);
         }
 
-        // Whatever these answered, it is not asked a second time.
+        // Turn NotSupported into an error, so that the fallback does not run again.
         request.Remote = request.Remote == BlockStatus.NotSupported ? BlockStatus.IoError : request.Remote;
         request.Local = request.Local == BlockStatus.NotSupported ? BlockStatus.IoError : request.Local;
         quorum.Settle(request);
     }
 
     /// <summary>
-    /// The local disk has failed a write or a flush, and the secondary has not. Linux may have lost what it had still to write there, and then reads older
-    /// content. So the guest reads everything that was written lately from the secondary, until <see cref="ReadRepair"/> has copied it back. Nothing is copied
-    /// from a disk that has failed.
+    /// The local disk failed a write or flush, and the secondary did not. Linux may have dropped dirty pages and would then read older
+    /// content. So the guest reads all recently written extents from the secondary until read repair has copied them back. Nothing is
+    /// copied from the failed disk.
     /// </summary>
     private void RepairRecentWrites(QuorumRequest failed)
     {
@@ -131,8 +129,8 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// The local disk failed the write, and a secondary that is being filled did not. The local disk still has the only complete copy, so its content goes to
-    /// the secondary. The guest gets an error, and either content is legal. The range stays locked meanwhile.
+    /// The local disk failed a write that succeeded on a secondary under resync. The local disk is still the only complete copy, so its
+    /// content is copied to the secondary. The guest gets an error, so either content is valid. The range stays locked meanwhile.
     /// </summary>
     private async Task RevertOnSecondaryAsync(QuorumRequest request)
     {
@@ -152,7 +150,7 @@ public sealed partial class PrimaryReplica
             BlockStatus sent = quorum.Remote is { } remote ? await remote.WriteAsync(offset, buffer.Memory) : BlockStatus.Shutdown;
             if (sent != BlockStatus.Ok)
             {
-                ForwardFailed($"making {piece} equal after a local error was answered {sent}", sent);
+                ForwardFailed($"reverting {piece} on the secondary after a local error failed: {sent}", sent);
                 break;
             }
         }
@@ -160,14 +158,14 @@ public sealed partial class PrimaryReplica
         serve.HoldOrEnd(request);
     }
 
-    /// <summary>The request was sent, or this node was confirmed as primary, so short a time ago that no other node can have become primary.</summary>
+    /// <summary>True if the request was sent, or the term confirmed, too recently for a failover to have happened since.</summary>
     private bool IsFresh(QuorumRequest request) =>
         time.GetElapsedTime(Math.Max(request.BegunAt, Volatile.Read(ref confirmedAt))) <= MaxAnswerAge;
 
     /// <summary>
-    /// Both children have answered, but so late that another node may serve by now: this process was frozen, or the answer lay in a network that was cut. It waits
-    /// for a question asked after it came: of the secondary, which answers none of a primary that it has replaced, or of the arbiter. So nothing is acknowledged
-    /// after a takeover, however long this side slept before. Judged again after the next question; the request keeps its range and its place in the gate.
+    /// Holds a request that succeeded so late that another node may be primary by now, for example after this process was frozen. The
+    /// request keeps its range lock and its place in the gate until a new probe of the secondary or the arbiter is answered. A promoted
+    /// secondary rejects the probe, so nothing is acknowledged after a failover.
     /// </summary>
     private void HoldLate(QuorumRequest request)
     {
@@ -258,14 +256,14 @@ public sealed partial class PrimaryReplica
         }
         catch (TimeoutException)
         {
-            ForwardFailed($"the secondary is silent for {options.ForwardTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
+            ForwardFailed($"the secondary has not answered for {options.ForwardTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
         }
 
-        // Also after a timeout: the link uses the buffer until it answers, which it does when it is closed.
+        // Await the read also after a timeout. The link uses the buffer until the read completes, at the latest when it is closed.
         BlockStatus answer = await read;
         if (answer != BlockStatus.Ok)
         {
-            ForwardFailed($"the secondary answered {answer} to a read", answer);
+            ForwardFailed($"a read failed on the secondary: {answer}", answer);
         }
 
         return answer == BlockStatus.Ok;

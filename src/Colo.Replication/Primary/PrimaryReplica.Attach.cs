@@ -4,14 +4,13 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Attaches a secondary: refuses one that does not fit, records Syncing before the first byte of a copy, and switches to Replicating while no write is in flight.
-/// InSync is recorded at once, or at the end of the resync.
+/// Attaches a secondary. The primary checks it, records Syncing before it copies anything, and switches to Replicating while no write is in
+/// flight. It records InSync at once or at the end of the resync.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
     private Attachment? attached;
 
-    /// <summary>The secondary that is attached; null: none.</summary>
     private Attachment? Attached => Volatile.Read(ref attached);
 
     private async ValueTask AttachAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token)
@@ -64,7 +63,7 @@ public sealed partial class PrimaryReplica
         return true;
     }
 
-    /// <summary>Returns when writes are forwarded. The link stays the caller's where it throws.</summary>
+    /// <summary>Returns when writes are forwarded. If it throws, the caller still owns the link.</summary>
     private async Task<Attachment> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
         RequireCompatible(link);
@@ -74,7 +73,7 @@ public sealed partial class PrimaryReplica
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
-            // Before the first byte: a half-filled secondary must never look like one that can be promoted.
+            // Record Syncing before the first byte, so that a partly copied secondary is never promoted.
             await RecordSyncingAsync(link.PeerNode, token);
         }
 
@@ -95,7 +94,7 @@ public sealed partial class PrimaryReplica
         tasks.Own(WatchLinkAsync(added));
         if (added.Mode == AttachMode.None)
         {
-            // After the switch: from there on every acknowledged write is on both.
+            // This must follow the switch to Replicating. Only from then on is every acknowledged write on both disks.
             await (lineage?.TryEndAsync(added.Number) ?? new(true));
             await RecordInSyncAtOnceAsync(added, token);
         }
@@ -133,7 +132,7 @@ public sealed partial class PrimaryReplica
                     return;
                 case ServeState.Replicating:
                     throw new ReplicationException(
-                        ReplicationFault.WrongState, "a secondary is attached: there is exactly one, detach it first");
+                        ReplicationFault.WrongState, "a secondary is already attached; detach it first");
                 case ServeState.Fenced or ServeState.Closed:
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
@@ -142,7 +141,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Stores the map of changed blocks before the secondary is told. After a crash in between, too much is copied, and never too little.</summary>
+    /// <summary>Stores the dirty map before the announcement is sent. A crash in between then copies too much, never too little.</summary>
     private async Task<LineageAnnouncement?> BeginAttachAsync(IReplicationLink link, ResyncDecision decision)
     {
         try
@@ -168,9 +167,9 @@ public sealed partial class PrimaryReplica
     }
 
     private static ReplicationException NotStored(IOException e) =>
-        new(ReplicationFault.Failed, $"the lineage cannot be stored: {e.Message}", inner: e);
+        new(ReplicationFault.Failed, $"the replica's metadata cannot be stored: {e.Message}", inner: e);
 
-    /// <summary>When the first write is forwarded, no write to the local disk alone may be in flight. The resync would miss it.</summary>
+    /// <summary>Drains degraded writes before the first write is forwarded. The resync would miss one that is still in flight.</summary>
     private async Task SwitchToReplicatingAsync(Attachment added, CancellationToken token)
     {
         gate.Hold();
@@ -185,7 +184,7 @@ public sealed partial class PrimaryReplica
             AddSecondary(added);
             if (added.Mode != AttachMode.None)
             {
-                // Before the switch: it releases reads that settle their range through this very copy.
+                // Create the copy before the switch, which releases reads that use it.
                 Volatile.Write(ref resync, new ResyncCopy(this, added));
             }
 
@@ -198,7 +197,7 @@ public sealed partial class PrimaryReplica
                     resync!.End(completed: false, serve.Reason);
                 }
 
-                throw new ReplicationException(ReplicationFault.WrongState, $"{serve.State} meanwhile: {serve.Reason}");
+                throw new ReplicationException(ReplicationFault.WrongState, $"the primary became {serve.State}: {serve.Reason}");
             }
         }
         finally
@@ -207,7 +206,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Notices a lost link also where nothing is written.</summary>
+    /// <summary>Detects a lost link while the guest is idle.</summary>
     private async Task WatchLinkAsync(Attachment watched)
     {
         Task<string> lost = watched.Link.Lost;
@@ -229,11 +228,11 @@ public sealed partial class PrimaryReplica
         catch (OperationCanceledException) when (added.Stopped.IsCancellationRequested)
         {
             throw new ReplicationException(
-                ReplicationFault.Failed, $"the secondary was lost while it was attached: {serve.Reason}", errors.First);
+                ReplicationFault.Failed, $"the secondary was lost during the attach: {serve.Reason}", errors.First);
         }
     }
 
-    /// <summary>While the gate is held and drained, before the state says Replicating.</summary>
+    /// <summary>Called with the gate held and drained, before the state becomes Replicating.</summary>
     private void AddSecondary(Attachment added)
     {
         quorum.AddChild(added.Link);
@@ -247,7 +246,7 @@ public sealed partial class PrimaryReplica
         Interlocked.Exchange(ref attached, null)?.Stop();
         if (quorum.RemoveChild() is { } link)
         {
-            // Closing answers the pending forwards. With a peer that hangs this takes long, and only Dispose waits for it.
+            // Closing completes the pending forwards. That is slow if the peer hangs, so only DisposeAsync waits for it.
             tasks.Own(Task.Run(async () => await link.DisposeAsync()));
         }
     }

@@ -3,7 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Closes the epoch on both sides: in order behind the forwards where the link carries checkpoints, otherwise by draining the writes in flight and holding new ones.
+/// A checkpoint closes the epoch on both sides. If the link carries checkpoints, it is queued behind the forwards. Otherwise the primary
+/// holds new writes and drains those in flight.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
@@ -33,7 +34,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Failover: goes on alone. Otherwise: a last checkpoint, and then alone. State Done afterwards.</summary>
+    /// <summary>Ends replication and continues degraded, in state Done. Without failover it takes a final checkpoint first.</summary>
     public async ValueTask StopAsync(Term term, bool failover, CancellationToken token = default)
     {
         await CheckTermAsync(term);
@@ -52,7 +53,7 @@ public sealed partial class PrimaryReplica
                 await CloseEpochAsync(token);
             }
 
-            await DegradeAndWaitAsync(failover ? "failover: goes on alone" : "replication was stopped", token);
+            await DegradeAndWaitAsync(failover ? "failover: continuing without the secondary" : "replication was stopped", token);
             Enter(next);
         }
         finally
@@ -61,7 +62,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>How long the secondary has not answered the one that was sent; zero where there is none.</summary>
+    /// <summary>Zero if no checkpoint is pending.</summary>
     private TimeSpan CheckpointUnansweredFor()
     {
         long sent = Volatile.Read(ref checkpointSentAt);
@@ -78,13 +79,13 @@ public sealed partial class PrimaryReplica
 
         if (!with.IsReadable)
         {
-            throw CheckpointFailed("the secondary is being filled");
+            throw CheckpointFailed("the secondary is being resynced");
         }
 
         return await CloseEpochAsync(with, token);
     }
 
-    /// <summary>Also of a secondary that is being filled: the end of its resync is a checkpoint.</summary>
+    /// <summary>Also accepts a secondary under resync, because a resync ends with a checkpoint.</summary>
     private async Task<CheckpointReport> CloseEpochAsync(Attachment with, CancellationToken token)
     {
         long begun = time.GetTimestamp();
@@ -123,7 +124,7 @@ public sealed partial class PrimaryReplica
         return report;
     }
 
-    /// <summary>Writes in flight whose forward has failed are held, and would never drain: the checkpoint ends then.</summary>
+    /// <summary>Fails if the secondary is lost. Writes whose forward failed are held and would never drain.</summary>
     private async Task DrainOrFailAsync(Attachment with, CancellationToken token)
     {
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(token, with.Stopped);

@@ -4,35 +4,34 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// The secondary is lost. The state is Suspended at once, and Alone when the record says Stale. If the record names another primary, this one is fenced. A wrong order
-/// in <see cref="GoAloneAsync"/> would lose acknowledged writes.
+/// Handles the loss of the secondary. The state becomes Suspended at once, and Degraded when the record says Stale. If the record names
+/// another primary, this one is fenced. A wrong order in <see cref="DegradeAsync"/> would lose acknowledged writes.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Reads go on for so long without an answer of the arbiter. It usually answers within milliseconds, and then no read of the guest is slower
-    /// for the loss of the secondary.</summary>
+    /// <summary>
+    /// How long reads continue without an answer from the arbiter. It usually answers within milliseconds, so no read has to wait.
+    /// </summary>
     private static readonly TimeSpan HoldReadsAfter = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Between two reads of the record while the control plane may make the secondary primary.</summary>
+    /// <summary>How often the record is read while the primary waits for a failover.</summary>
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>A busy disk may need so long for an answer. The limit is longer than for a secondary, because a failover interrupts the guest.</summary>
+    /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
     private static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>A call that takes longer may be one that never ends.</summary>
+    /// <summary>A disk call that takes longer may be hung.</summary>
     private static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
 
     private const string DiskHung = "its disk does not answer";
 
-    /// <summary>This disk may lack acknowledged writes that only the secondary has, and the secondary is not attached: it should become primary.</summary>
+    /// <summary>The detached secondary should become primary, because it may have acknowledged writes that this disk lacks.</summary>
     private volatile bool awaitsTakeover;
     private ITimer? peerTimeoutTimer;
 
-    /// <summary>Gives up the secondary after any failure of a request to it. Called on the path of requests.</summary>
-    /// <param name="reason">For people.</param>
-    /// <param name="status">The answer.</param>
-    /// <param name="isFlush">If the secondary answered so to a flush, its disk may have lost every write since the flush before: Linux reports that
-    /// once, and drops the pages.</param>
+    /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
+    /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once
+    /// and drops the pages.</param>
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false) => Degrade(
         reason,
         status,
@@ -40,11 +39,10 @@ public sealed partial class PrimaryReplica
         mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && Attached is { Link.Lost.IsCompleted: false },
         allowTakeover: true);
 
-    /// <param name="reason">For people.</param>
-    /// <param name="status">Ok where it was wished for; otherwise error 2 is latched.</param>
-    /// <param name="from">Does nothing in any other state.</param>
+    /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>
+    /// <param name="from">The call does nothing in any other state.</param>
     /// <param name="mayHaveLostWrites">The next resync copies everything that the secondary had not flushed.</param>
-    /// <param name="givesWay">See <see cref="GiveWayAsync"/>.</param>
+    /// <param name="allowTakeover">See <see cref="WaitForTakeoverAsync"/>.</param>
     private void Degrade(string reason, BlockStatus status, ReadOnlySpan<ServeState> from, bool mayHaveLostWrites = false, bool allowTakeover = false)
     {
         if (!serve.TryChange(from, ServeState.Suspended, reason))
@@ -60,7 +58,7 @@ public sealed partial class PrimaryReplica
         tasks.Own(Task.Run(() => DegradeAsync(reason, mayHaveLostWrites, allowTakeover)));
     }
 
-    /// <summary>Because it was wished for; ends when it is Alone.</summary>
+    /// <summary>Degrades on request, and returns when the state is Degraded.</summary>
     private async Task DegradeAndWaitAsync(string reason, CancellationToken token)
     {
         Degrade(reason, BlockStatus.Ok, [ServeState.Replicating, ServeState.Waiting]);
@@ -107,8 +105,10 @@ public sealed partial class PrimaryReplica
         awaitsTakeover = false;
     }
 
-    /// <summary>First the record, then the marks of what may be on one side only, then the acknowledgements: the order that lets no
-    /// acknowledged write be lost, and none be missing from the next resync.</summary>
+    /// <summary>
+    /// Records Stale, then marks the ranges that may be on one disk only, then releases the acknowledgements. In this order no acknowledged
+    /// write is lost or missed by the next resync.
+    /// </summary>
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, bool allowTakeover)
     {
         DisconnectSecondary();
@@ -124,7 +124,7 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        // The map may take longer. Nobody is promoted meanwhile.
+        // Writing the map may take a while, but the secondary can no longer be promoted.
         serve.ReleaseReads();
 
         await BeginMapAsync(mayHaveLostWrites);
@@ -150,7 +150,9 @@ public sealed partial class PrimaryReplica
     /// secondary may have the only copy that can serve, so it must stay InSync.</summary>
     private bool IsDiskResponsive(long lost) => quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
 
-    /// <summary>Nothing is acknowledged before the map has begun: with a state directory that cannot be written, the guest waits.</summary>
+    /// <summary>
+    /// Nothing is acknowledged before the dirty map is stored. The guest waits while the state directory cannot be written.
+    /// </summary>
     private async Task BeginMapAsync(bool mayHaveLostWrites)
     {
         if (lineage is null)
@@ -160,7 +162,7 @@ public sealed partial class PrimaryReplica
 
         List<BlockRange> doubtful = [];
         inFlight.CopyTo(doubtful);
-        serve.CopyUnrecordedTo(doubtful); // second: requests move from the first to the second
+        serve.CopyUnrecordedTo(doubtful); // Must come second, because requests move from inFlight to this list.
         doubtful.AddRange(outOfSync.LocalFailed?.SetRanges() ?? []);
         while (true)
         {
@@ -179,15 +181,15 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Gives a secondary up that leaves a forward, a checkpoint or a write of the resync unanswered. Called four times in each timeout.</summary>
+    /// <summary>Degrades if a forward, a checkpoint or a resync request has timed out. Runs four times per timeout.</summary>
     private void CheckPeerTimeout()
     {
-        // A forward that has not left because this disk hangs is not the secondary's fault.
+        // Send forwards that are stuck behind a hung local disk. They are not the secondary's fault.
         quorum.Remote?.Push();
         TimeSpan oldest = new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
         if (oldest >= options.ForwardTimeout)
         {
-            ForwardFailed($"a forward is unanswered for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
+            ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }
     }
 }

@@ -30,8 +30,10 @@ public sealed partial class PrimaryReplica
         BeginRepair();
     }
 
-    /// <summary>Writes the secondary's content to the local disk. The caller has been in the gate since before it read that content.</summary>
-    /// <returns>False if the disk failed, or if the secondary is lost: then the guest may already have written something newer.</returns>
+    /// <summary>
+    /// Writes the secondary's content to the local disk. The caller must have entered the gate before it read that content.
+    /// </summary>
+    /// <returns>False if the disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
     private async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
         bool entered = repairWrites.TryEnter();
@@ -48,8 +50,9 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>While Suspended: ends when no <see cref="WriteAsync"/> is under way. One that ended later could overwrite what the guest writes
-    /// without a secondary.</summary>
+    /// <summary>
+    /// Waits for every <see cref="WriteBackAsync"/> while the primary is Suspended. A late one could overwrite a degraded write.
+    /// </summary>
     private async Task DrainWriteBacksAsync()
     {
         repairWrites.Hold();
@@ -85,7 +88,7 @@ public sealed partial class PrimaryReplica
         Volatile.Write(ref isRepairing, 0);
         if (outOfSync.ToRepair is { CountSet: > 0 })
         {
-            // Marked since the last look.
+            // A range was marked since the last check.
             BeginRepair();
         }
     }

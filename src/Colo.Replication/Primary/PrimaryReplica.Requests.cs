@@ -4,8 +4,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Requests of the guest. The first methods are the usual way, which never waits for anything but the disks. What has to wait goes "slowly": for the gate, for
-/// the state, or for another request to the same place.
+/// The guest's requests. The first methods are the fast path, which waits only for the disks. The slow path waits for the gate, a state
+/// change or an overlapping request.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
@@ -150,8 +150,8 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// A read that the local disk cannot simply answer: it waits for the state, makes both replicas equal first, or asks the secondary. What a guest has read
-    /// once is what a failover would show it.
+    /// A read that must wait for a state change, resync its range first, or go to the secondary. A failover must not change data that the
+    /// guest has read.
     /// </summary>
     private async ValueTask<BlockStatus> ReadSlowAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
     {
@@ -224,7 +224,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>The caller has checked the range.</summary>
     private async ValueTask<BlockStatus> ReadExtentsAsync(
         GuestConnection guest, BlockRange range, IList<BlockExtent> extents, int maxExtents)
     {
@@ -246,15 +245,15 @@ public sealed partial class PrimaryReplica
                 return await local.GetExtentsAsync(range, extents, maxExtents);
             }
 
-            // "Reads as zeroes" would be a read of what may still change; data may be anything.
+            // Report data, which is always valid. Reporting zeroes would reveal content that may still change.
             extents.Add(new(range, ExtentKind.Data));
             return BlockStatus.Ok;
         }
     }
 
     /// <summary>
-    /// A write or flush that has to wait: for the gate, for the state, or for an overlapping one in flight. Also the way of all zeroes. If its connection ends
-    /// before the wait does, it never begins.
+    /// Handles all write-zeroes requests, and writes and flushes that must wait. A request never starts if its connection ends while it
+    /// waits.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(
@@ -315,8 +314,10 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>To the local disk alone. The caller has entered the gate and found the state Alone; the gate is left here. A write is marked before it happens, so
-    /// that the secondary gets it later whatever happens here.</summary>
+    /// <summary>
+    /// Writes to the local disk only. The caller has entered the gate in state Degraded, and this method exits it. The write is marked
+    /// before it starts, so that the next resync copies it even after a crash.
+    /// </summary>
     private ValueTask<BlockStatus> WriteDegradedAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         outOfSync.HasWrittenDegraded = true;

@@ -13,8 +13,8 @@ public sealed partial class PrimaryReplica
 
     private const string NeedsFullResync = "writes were acknowledged without the secondary: a full resync is needed";
 
-    /// <summary>Decides how a secondary is brought in sync: by what was asked, the record, and the lineages of both.</summary>
-    /// <exception cref="ReplicationException">it is refused.</exception>
+    /// <summary>Chooses the kind of resync from the requested mode, the record and both lineages.</summary>
+    /// <exception cref="ReplicationException">The secondary is rejected.</exception>
     private async Task<ResyncDecision> DecideAsync(IReplicationLink link, AttachMode requested, CancellationToken token)
     {
         LineageReport? peer = lineage is null ? null : await link.ReadLineageAsync(token);
@@ -29,7 +29,7 @@ public sealed partial class PrimaryReplica
                 RequireNothingWritten();
                 return new(requested, waits ? AttachPlan.Rejoin : AttachPlan.Equal, peer);
             case AttachMode.Recopy when !waits || !isItsSecondary:
-                throw Refused($"a re-copy needs a secondary that is in sync by the record, which is {record}");
+                throw Refused($"a recopy needs a secondary that is recorded as InSync, but the record is {record}");
             case AttachMode.Recopy:
                 return new(requested, AttachPlan.Rejoin, peer);
             case AttachMode.Full:
@@ -39,11 +39,11 @@ public sealed partial class PrimaryReplica
                 return requested == AttachMode.Auto || decision.Plan == AttachPlan.Rejoin
                     ? decision
                     : throw new ReplicationException(
-                        ReplicationFault.NeedsResync, $"{link.PeerNode} is not in sync as the record says: a {decision.Mode} resync is needed");
+                        ReplicationFault.NeedsResync, $"{link.PeerNode} is recorded as InSync but differs: a {decision.Mode} resync is needed");
         }
     }
 
-    /// <summary>Asked again when no write is under way any more.</summary>
+    /// <summary>Called a second time after the writes in flight have drained.</summary>
     private void RequireNothingWritten()
     {
         if (outOfSync.HasWrittenDegraded || lineage is { IsTracking: true, DirtyBytes: > 0 })
@@ -56,7 +56,7 @@ public sealed partial class PrimaryReplica
     {
         if (lineage is null || peer is null)
         {
-            throw Refused($"{(lineage is null ? options.Node : link.PeerNode)} keeps no lineage: say that nothing, or everything, is to be copied");
+            throw Refused($"{(lineage is null ? options.Node : link.PeerNode)} tracks no generations; set the resync mode to None or Full");
         }
 
         LineageRecord own = lineage.Record;
@@ -64,7 +64,7 @@ public sealed partial class PrimaryReplica
         {
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of {link.PeerNode} is at write {peer.Record.Writes}, and had been at {own.PeerWrites}: an old copy was put back");
+                $"the state of {link.PeerNode} is at write {peer.Record.Writes}, but was already at {own.PeerWrites}: it was restored from an old copy");
         }
 
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
@@ -76,7 +76,7 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
 
-            // The map begins at the attach; where writes go on alone meanwhile, it must have begun before them.
+            // A map that starts at this attach would miss degraded writes that are running now.
             _ when own.Base.IsNone && serve.State != ServeState.Waiting => new(AttachMode.Full, AttachPlan.Full, peer),
             _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
         };
@@ -91,7 +91,7 @@ public sealed partial class PrimaryReplica
         tasks.Own(ResyncCompletion);
     }
 
-    /// <summary>Makes one range equal ahead of its turn, for a read that waits for it.</summary>
+    /// <summary>Resyncs one range out of order, for a read that waits for it.</summary>
     private async ValueTask<bool> ResyncRangeAsync(BlockRange range)
     {
         ResyncCopy? running = Volatile.Read(ref resync);
@@ -135,20 +135,20 @@ public sealed partial class PrimaryReplica
         return done;
     }
 
-    /// <summary>InSync only after durable answers; and with a checkpoint before, so that a promotion finds a view of one moment.</summary>
+    /// <summary>Flushes both disks and takes a checkpoint before it records InSync, so that a failover finds a consistent disk.</summary>
     private async Task<bool> FinishResyncAsync(Attachment secondary)
     {
         BlockStatus remote = await secondary.Link.FlushAsync();
         if (remote != BlockStatus.Ok)
         {
-            ForwardFailed($"the flush that ends the resync was answered {remote}", remote, isFlush: true);
+            ForwardFailed($"the final flush of the resync failed on the secondary: {remote}", remote, isFlush: true);
             return false;
         }
 
         BlockStatus flushed = await local.FlushAsync();
         if (flushed != BlockStatus.Ok)
         {
-            errors.Report(ReplicationError.PrimaryDisk, flushed, $"the flush that ends the resync: {flushed}");
+            errors.Report(ReplicationError.PrimaryDisk, flushed, $"the final flush of the resync failed: {flushed}");
             Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
             return false;
         }
@@ -157,7 +157,7 @@ public sealed partial class PrimaryReplica
         {
             outOfSync.InDoubt = null;
 
-            // What this disk could not write is still on the secondary alone. After another crash it is copied again.
+            // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
             return outOfSync.LocalFailed is { CountSet: > 0 } || await EndMapAsync(secondary);
         }
 
@@ -185,7 +185,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>The secondary has said that it is durably equal: the map is over, before the record says InSync.</summary>
+    /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>
     private async ValueTask<bool> EndMapAsync(Attachment secondary) => lineage is null || await lineage.TryEndAsync(secondary.Number);
 
     private void CopyFailed(ResyncCopy copy)

@@ -3,27 +3,28 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Copies what differs to an attached secondary, in disk order, while the guest writes. One pass is enough: guest writes are forwarded
-/// as well, and the copier takes each chunk's in-flight range, so that of an overlapping pair the secondary gets the newer last.
+/// Copies the differing ranges to the secondary, in disk order, while the guest writes. One pass is enough, because guest writes are
+/// forwarded too. Each chunk is copied under its range lock, so the secondary always gets the newer data last.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
     private sealed class ResyncCopy
     {
-        /// <summary>Chunks on their way at once: one is read while another travels and a third is written.</summary>
+        /// <summary>Chunks in flight, so that reading, sending and writing overlap.</summary>
         private const int Workers = 4;
 
         /// <summary>A chunk in more pieces than this is sent whole: small requests cost more than the zeroes between them.</summary>
         private const int MaxPieces = 16;
 
-        /// <summary>Not worth a question for its holes: the question costs more than the zeroes.</summary>
+        /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
         private const int SmallBytes = 64 << 10;
 
         /// <summary>A chunk with an unreadable sector is copied in pieces of this size, so that only one piece is taken from the secondary.</summary>
         private const int GrainBytes = 4096;
 
-        /// <summary>Between two attempts to read the same sector: doubles from the first to the last. A drive may try for seconds before it gives up, and
-        /// serves nobody else meanwhile.</summary>
+        /// <summary>
+        /// The first pause between reads of a bad sector. It doubles, because a drive may block all I/O for seconds on each attempt.
+        /// </summary>
         private static readonly TimeSpan FirstReadPause = TimeSpan.FromSeconds(1);
         private static readonly TimeSpan LongestReadPause = TimeSpan.FromSeconds(30);
 
@@ -69,10 +70,9 @@ public sealed partial class PrimaryReplica
         /// <summary>The secondary's answer that ended the copy.</summary>
         public BlockStatus FailedStatus { get; private set; }
 
-        /// <summary>The secondary could not be flushed.</summary>
         public bool HasFailedFlush { get; private set; }
 
-        /// <summary>How long the secondary has not answered the oldest write of the copy. Writes of the guest to the same range wait for it.</summary>
+        /// <summary>The age of the copy's oldest pending request to the secondary. Guest writes to the same range wait for it.</summary>
         public TimeSpan UnansweredFor()
         {
             lock (counting)
@@ -81,7 +81,7 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        /// <summary>Copies all; true where every chunk was answered Ok. Durable only after a flush of both.</summary>
+        /// <summary>Returns true if every chunk was copied. The data is durable only after a flush of both disks.</summary>
         public async Task<bool> CopyAllAsync()
         {
             Publish(ResyncState.Copying);
@@ -101,7 +101,7 @@ public sealed partial class PrimaryReplica
             {
                 failure = completed ? null : failure ?? reason ?? "the secondary was detached";
 
-                // What a read had made equal ahead of its turn is not copied again.
+                // Count the ranges that guest reads copied out of order.
                 doneBytes = completed && attachment.Mode == AttachMode.Recopy ? totalBytes : doneBytes;
             }
 
@@ -142,8 +142,8 @@ public sealed partial class PrimaryReplica
                         return;
                     }
 
-                    // The primary's disk cannot read it, and nobody else has it. The secondary stays attached: it gets everything else, and a write of the
-                    // guest to this sector makes it readable.
+                    // The only copy of this chunk is unreadable. The secondary stays attached and gets everything else. A guest write to
+                    // the sector makes it readable.
                     Publish(ResyncState.Copying);
                     await Task.Delay(pause, time, attachment.Stopped);
                 }
@@ -160,7 +160,7 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        /// <summary>Clears what was copied, a lot at a time, after the secondary has answered a flush that began behind it.</summary>
+        /// <summary>Clears the bits of copied chunks in batches, after a flush of the secondary that started after their copy.</summary>
         private async ValueTask SettleAsync(BlockRange chunk)
         {
             if (lineage is null)
@@ -292,7 +292,7 @@ public sealed partial class PrimaryReplica
                 from = piece.Range.End;
             }
 
-            // A device may tell of a prefix only.
+            // A device may report only the start of the range.
             BlockRange rest = BlockRange.FromTo(from, range.End);
             return rest.IsEmpty || await CopyPieceAsync(new(rest, ExtentKind.Data));
         }
@@ -352,7 +352,6 @@ public sealed partial class PrimaryReplica
             return true;
         }
 
-        /// <summary>The only copy of the piece cannot be read now.</summary>
         private bool CannotRead(BlockRange piece, BlockStatus read)
         {
             string message = $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no other copy has them";
@@ -437,10 +436,7 @@ public sealed partial class PrimaryReplica
         {
             double seconds = time.GetElapsedTime(startedAt).TotalSeconds;
             long speed = seconds > 0 ? (long)(doneBytes / seconds) : 0;
-            DateTimeOffset? finish = state != ResyncState.Copying || speed == 0
-                ? null
-                : time.GetUtcNow() + TimeSpan.FromSeconds((double)(totalBytes - doneBytes) / speed);
-            return new(state, attachment.Mode, doneBytes, totalBytes, Volatile.Read(ref zeroBytes), speed, started, finish, failure ?? unreadable);
+            return new(state, attachment.Mode, doneBytes, totalBytes, Volatile.Read(ref zeroBytes), speed, started, failure ?? unreadable);
         }
     }
 }

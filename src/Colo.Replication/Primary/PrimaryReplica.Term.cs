@@ -4,17 +4,17 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// The term under which this primary serves: confirmed by the arbiter before the first request, and over for good as soon as a newer one is shown to this node or
-/// found in the record. Then the primary is fenced.
+/// The arbiter confirms the primary's term before the first request. The primary is fenced for good as soon as it sees a newer term, in a
+/// call or in the record.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Between two looks at the record while this primary serves alone. A forced failover ends it within about this time.</summary>
+    /// <summary>How often a degraded primary reads the record. A forced failover fences it within about this time.</summary>
     private static readonly TimeSpan DegradedPollInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The same while it has a secondary. A failover to that secondary ends it at once. Only a forced failover to a third copy depends on this look.
-    /// So it is seldom: 1,000 volumes read 33 records a second.
+    /// A failover to the secondary fences the primary at once. Only a forced failover to a third copy depends on this poll, so it can be
+    /// rare. 1,000 volumes read 33 records a second.
     /// </summary>
     private static readonly TimeSpan ReplicatingPollInterval = TimeSpan.FromSeconds(30);
 
@@ -23,7 +23,7 @@ public sealed partial class PrimaryReplica
     private readonly TaskCompletionSource confirmed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource fenced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Ends when another node has become primary.</summary>
+    /// <summary>Completes when another node has become primary.</summary>
     internal Task Fenced => fenced.Task;
 
     private async Task BeginTermAsync()
@@ -37,7 +37,9 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Until the lineage can be written: a state directory that fails for a moment must not leave the guest waiting for ever.</summary>
+    /// <summary>
+    /// Retries until the lineage can be written, so that a brief failure of the state directory does not block the guest forever.
+    /// </summary>
     private async Task<bool> ConfirmTermUntilStoredAsync()
     {
         while (true)
@@ -54,8 +56,10 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Asks the arbiter, and lets the primary serve. True if it is to wait for a secondary that the record says is InSync.</summary>
-    /// <remarks>If it does not wait, Stale is recorded before the first request, reads included: until then the other copy may take over.</remarks>
+    /// <summary>
+    /// Confirms the term with the arbiter. Returns true if the primary must wait for a secondary that is recorded as InSync.
+    /// </summary>
+    /// <remarks>Otherwise Stale is recorded before the first request, even a read. Until then the other copy may take over.</remarks>
     private async Task<bool> ConfirmTermAsync(CancellationToken token)
     {
         RecordOutcome outcome = await records.ConfirmAsync(token);
@@ -73,22 +77,21 @@ public sealed partial class PrimaryReplica
         bool inSync = records.Current!.SecondaryState == SecondaryState.InSync;
         if (!inSync && lineage is not null)
         {
-            // The former process may have died between the record and this.
+            // The previous process may have died after it recorded Stale and before it started the map.
             await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
         }
 
         serve.TryChange(
             [ServeState.Confirming],
             inSync ? ServeState.Waiting : ServeState.Degraded,
-            inSync ? $"waits for its secondary {records.Current.Secondary}" : "there is no secondary in sync");
+            inSync ? $"waiting for the secondary {records.Current.Secondary}" : "there is no secondary in sync");
         confirmed.TrySetResult();
         return inSync;
     }
 
     /// <summary>
-    /// Reads the record again and again, and stops this primary at a newer term. If the control plane cannot reach it, nothing else may stop it: it has no
-    /// secondary, or a forced failover promoted a third copy, and its secondary still accepts its writes. As long as the arbiter does not answer, the
-    /// guest goes on.
+    /// Polls the record and fences this primary at a newer term. Nothing else stops a primary that the control plane cannot reach, if it is
+    /// degraded or a forced failover promoted a third copy. The guest continues while the arbiter does not answer.
     /// </summary>
     private async Task WatchRecordAsync(CancellationToken token)
     {
@@ -102,7 +105,7 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            // The volumes of a node begin this in the same moment. Each has its own place in the interval, so that the API server gets their reads evenly.
+            // All volumes of a node start polling together. Jitter spreads their reads on the API server.
             TimeSpan every = state == ServeState.Degraded ? DegradedPollInterval : ReplicatingPollInterval;
             TimeSpan wait = every * JitterOf(options.Uid);
             while (serve.State == state)
@@ -125,12 +128,12 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>A lower term is refused; a higher one means that this replica's reign is over.</summary>
+    /// <summary>Rejects a lower term. A higher term fences this primary.</summary>
     private async ValueTask CheckTermAsync(Term callerTerm)
     {
         if (await terms.AcceptAsync(callerTerm) || callerTerm > Term)
         {
-            Fence($"{callerTerm} was shown to this node");
+            Fence($"this node received a call of {callerTerm}");
         }
 
         if (serve.State == ServeState.Fenced)
@@ -140,11 +143,9 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Only the control plane names a secondary. A call that is late must not bring back one that was replaced.</summary>
-    /// <exception cref="ReplicationException">The term is over, or the record does not name this secondary.</exception>
     private async Task RequireNamedAsync(string secondaryNode, CancellationToken token) =>
         RequireRecorded(await records.CheckSecondaryAsync(secondaryNode, token), secondaryNode);
 
-    /// <exception cref="ReplicationException">The term is over, or the record does not name this secondary.</exception>
     private async Task RecordSyncingAsync(string secondaryNode, CancellationToken token) =>
         RequireRecorded(await records.SetSyncingAsync(secondaryNode, token), secondaryNode);
 
@@ -181,7 +182,9 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>From 0 to below 1, by the volume alone: string.GetHashCode would differ from run to run, and a simulation with it.</summary>
+    /// <summary>
+    /// A value in [0, 1) that depends only on the UID. string.GetHashCode differs between runs, which would break replays.
+    /// </summary>
     private static double JitterOf(VolumeUid uid)
     {
         uint hash = 2166136261; // FNV-1a
@@ -193,5 +196,5 @@ public sealed partial class PrimaryReplica
         return hash / (uint.MaxValue + 1.0);
     }
 
-    private ReplicationException Superseded(string reason) => new(ReplicationFault.Superseded, $"{Term} is over: {reason}");
+    private ReplicationException Superseded(string reason) => new(ReplicationFault.Superseded, $"{Term} is superseded: {reason}");
 }

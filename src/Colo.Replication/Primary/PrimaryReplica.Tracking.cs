@@ -3,25 +3,27 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// What a primary notes of a write before it happens: its extents are hot, and while it is alone its grains are marked. Both are a look
-/// into memory for a write to where writes went before; the rest waits here.
+/// Records a write before it starts. Its extents enter the activity log, and a degraded primary also marks its grains in the dirty map. For
+/// a recently written range, both are checks in memory.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>A larger request (of zeroes) goes in pieces of it: each must fit into the log beside all others.</summary>
+    /// <summary>Larger write-zeroes requests are split, so that each part fits into the activity log beside other requests.</summary>
     private const long MaxTrackedBytes = 64L * ActivityLog.ExtentBytes;
 
-    /// <summary>An extent that nobody wrote to for so long, or up to twice as long, becomes cold.</summary>
+    /// <summary>An extent leaves the activity log after one to two intervals without a write.</summary>
     private static readonly TimeSpan CoolInterval = TimeSpan.FromSeconds(10);
 
-    /// <summary>Until writes in flight end and make room, where every extent has some.</summary>
+    /// <summary>Pause before a retry if the log is full and every extent has a write in flight.</summary>
     private static readonly TimeSpan FullLogRetryPause = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>With the range in flight. False: let go of it, and <see cref="ActivateAsync"/> first.</summary>
+    /// <summary>The caller holds the range lock. After false, it must release the lock and call <see cref="ActivateAsync"/>.</summary>
     private bool TryTouch(BlockRange range) => lineage is null || lineage.Activity.TryTouch(range);
 
-    /// <summary>Alone: false where it has to wait (<see cref="MarkAsync"/>). Marked first: an extent that is still hot after that is not
-    /// made cold without the mark.</summary>
+    /// <summary>
+    /// Returns false if the write must wait for <see cref="MarkDirtyAsync"/>. The mark comes first, so that an extent that is still hot
+    /// afterwards cannot be evicted without it.
+    /// </summary>
     private bool TryMarkDirty(BlockRange range) =>
         lineage is not { IsTracking: true } || (lineage.TryMark(range) && lineage.Activity.TryTouch(range));
 
@@ -31,7 +33,7 @@ public sealed partial class PrimaryReplica
         {
             if (!lineage.TryMark(range))
             {
-                return TrackingFailed(range, "its mark cannot be stored");
+                return TrackingFailed(range, "the map of changed blocks cannot be written");
             }
 
             if (lineage.Activity.TryTouch(range))
@@ -49,7 +51,7 @@ public sealed partial class PrimaryReplica
         return BlockStatus.Ok;
     }
 
-    /// <summary>Makes the extents hot, or has waited for room: look again.</summary>
+    /// <summary>Makes the extents hot, or pauses if the log is full. The caller must check again.</summary>
     private async ValueTask<BlockStatus> ActivateAsync(BlockRange range)
     {
         try
@@ -81,7 +83,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Idle extents become cold, until the token ends it.</summary>
     private async Task CoolAndFlushPeriodicallyAsync(CancellationToken token)
     {
         using PeriodicTimer timer = new(CoolInterval, time);
@@ -95,10 +96,10 @@ public sealed partial class PrimaryReplica
                 }
                 catch (IOException)
                 {
-                    // They stay hot: a crash costs a little more.
+                    // The extents stay hot, which only lengthens the resync after a crash.
                 }
 
-                // Linux says only in a flush that it could not bring earlier writes to a disk. A guest may never send one.
+                // Linux reports a failed writeback only to a flush, and a guest may never send one.
                 if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && quorum.Remote is { } remote)
                 {
                     await FlushBothAsync(remote);
@@ -111,7 +112,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Nothing in flight, nothing that only the secondary holds, and flushed on both sides after that.</summary>
+    /// <summary>Returns the extents without a write in flight or a failed local write, after it has flushed both disks.</summary>
     private async ValueTask<IReadOnlyCollection<int>> SettleOnBothAsync(IReadOnlyCollection<int> extents, IReplicationLink remote)
     {
         List<BlockRange> held = [];
@@ -134,7 +135,7 @@ public sealed partial class PrimaryReplica
         return await FlushBothAsync(remote) && serve.State == ServeState.Replicating ? idle : [];
     }
 
-    /// <summary>If the secondary fails, it is given up. If the local disk fails, its replica is out of service from then on.</summary>
+    /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
     private async ValueTask<bool> FlushBothAsync(IReplicationLink remote)
     {
         Task<BlockStatus> there = FlushSecondaryAsync(remote);
@@ -142,13 +143,15 @@ public sealed partial class PrimaryReplica
         BlockStatus answered = await there;
         if (answered != BlockStatus.Ok)
         {
-            ForwardFailed($"a regular flush was answered {answered}", answered, isFlush: true);
+            ForwardFailed($"a periodic flush failed on the secondary: {answered}", answered, isFlush: true);
         }
 
         return here == BlockStatus.Ok && answered == BlockStatus.Ok;
     }
 
-    /// <summary>Bounded here: the watchdog knows only the guest's forwards, and these may be waiting for this very flush.</summary>
+    /// <summary>
+    /// Has its own timeout. <see cref="CheckPeerTimeout"/> does not see this flush, and guest writes may be waiting for it.
+    /// </summary>
     private async Task<BlockStatus> FlushSecondaryAsync(IReplicationLink remote)
     {
         try
@@ -163,7 +166,7 @@ public sealed partial class PrimaryReplica
 
     private BlockStatus TrackingFailed(BlockRange range, string why)
     {
-        errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"a write at {range} cannot be noted before it happens: {why}");
+        errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"a write at {range} cannot be tracked: {why}");
         return BlockStatus.IoError;
     }
 }

@@ -13,7 +13,7 @@ namespace Colo.Replication;
 /// </remarks>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Compared in one step. The largest read that the secondary accepts.</summary>
+    /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
     private const int VerifyStepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
 
     /// <summary>A block that a disk cannot read is read in pieces of this size, so that only the unreadable ones are taken from the other disk.</summary>
@@ -28,17 +28,16 @@ public sealed partial class PrimaryReplica
     /// <summary>Progress of the running comparison, or of the last one. Null if there was none since this replica was opened.</summary>
     public VerifyProgress? VerifyProgress => Volatile.Read(ref verify)?.Progress;
 
-    /// <summary>The limit of the comparison that runs or ran last. 0: no limit.</summary>
+    /// <summary>The rate limit of the current or last verify, or 0 for none.</summary>
     public long VerifyBytesPerSecond => Volatile.Read(ref verify)?.Limit.BytesPerSecond ?? 0;
 
     /// <summary>Bytes that differed, in all comparisons since this replica was opened.</summary>
     public long VerifyDifferentBytes { get; private set; }
 
-    /// <summary>Begins to compare both disks. Returns at once; <see cref="VerifyProgress"/> says how it goes.</summary>
-    /// <param name="term">Of the caller.</param>
-    /// <param name="id">Names this comparison. While it runs, a call with the same ID only changes the limit.</param>
-    /// <param name="bytesPerSecond">The most that is read of each disk. Holes do not count. 0: no limit.</param>
-    /// <exception cref="ReplicationException">Another comparison runs, or the secondary is not in sync.</exception>
+    /// <summary>Starts to compare both disks and returns at once. See <see cref="VerifyProgress"/>.</summary>
+    /// <param name="id">Identifies this verify. While it runs, a call with the same ID only changes the limit.</param>
+    /// <param name="bytesPerSecond">The read limit for each disk, or 0 for none. Holes do not count.</param>
+    /// <exception cref="ReplicationException">Another verify runs, or the secondary is not in sync.</exception>
     public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond)
     {
         await CheckTermAsync(term);
@@ -54,7 +53,7 @@ public sealed partial class PrimaryReplica
 
             if (verify is { Id: var latestId, Progress.State: VerifyState.Completed } && latestId == id)
             {
-                // The call came twice.
+                // A retry of a call that has already completed.
                 return;
             }
 
@@ -95,7 +94,7 @@ public sealed partial class PrimaryReplica
         }
         catch (Exception e)
         {
-            // Whatever it is: a verify that seems to run for ever would keep the next one from beginning.
+            // Catch everything. A verify that stays Running would block the next one.
             await Task.Delay(LossIsNoticedWithin, time, run.Secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             run.End(
                 run.Secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed,
@@ -133,7 +132,7 @@ public sealed partial class PrimaryReplica
             stopped.ThrowIfCancellationRequested();
         }
 
-        // After a crash, the secondary's disk may lack what it had not flushed. Only writes of the guest are recorded as such.
+        // Flush the repairs. The activity log covers only guest writes, so a crash of the secondary could lose them unnoticed.
         BlockStatus flushed = run.DifferentBytes + run.RepairedBytes == 0 ? BlockStatus.Ok : await run.Secondary.Link.FlushAsync();
         if (flushed != BlockStatus.Ok)
         {
@@ -154,7 +153,7 @@ public sealed partial class PrimaryReplica
         BlockRange[] blocks = BlocksOf(range);
         long offset = range.Offset / ChecksumDevice.BlockBytes * ChecksumDevice.ChecksumBytes;
 
-        // Not pooled: a read that is given up may still write to it.
+        // Not pooled, because a read that timed out may still write to it.
         byte[] remote = new byte[blocks.Length * ChecksumDevice.ChecksumBytes];
         byte[] own = new byte[remote.Length];
         Task<BlockStatus> remoteRead = theirs.ReadAsync(offset, remote).AsTask();
@@ -235,7 +234,7 @@ public sealed partial class PrimaryReplica
         bool isReadable = true;
         foreach (BlockRange grain in Split(block, VerifyGrainBytes))
         {
-            // Not pooled: a read that is given up may still write to it.
+            // Not pooled, because a read that timed out may still write to it.
             Task<BlockStatus> remoteRead = run.Secondary.Link.ReadAsync(grain.Offset, new byte[grain.Length]).AsTask();
             BlockStatus own = await local.ReadAsync(grain.Offset, new byte[grain.Length]);
             BlockStatus remote = await remoteRead.WaitAsync(options.ForwardTimeout, time, run.Secondary.Stopped);
@@ -329,7 +328,6 @@ public sealed partial class PrimaryReplica
 
     private static ReplicationException Failed(string what, BlockStatus status) => new(ReplicationFault.Failed, $"{what} failed: {status}");
 
-    /// <summary>One comparison: its settings and how far it is.</summary>
     private sealed class VerifyRun(string id, Attachment secondary, long totalBytes, long bytesPerSecond, TimeProvider time)
     {
         private readonly DateTimeOffset started = time.GetUtcNow();

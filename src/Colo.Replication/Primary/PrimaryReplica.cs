@@ -4,19 +4,19 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// The primary's disk as its guest uses it: every write goes to the local disk and to the secondary, and is acknowledged when both have
-/// it, or when the arbiter has recorded that the secondary misses it. What the guest was told is never taken back.
+/// The disk that the guest uses. Every write goes to the local disk and to the secondary. It is acknowledged when both have it, or when the
+/// volume record says that the secondary is Stale.
 /// </summary>
 /// <remarks>
-/// One class, one concern a file: Requests (the way of a read and a write), Answers (when the guest is told), Term, Attach, Degrade (a secondary is lost),
-/// Resync, Checkpoint, Verify. This file has the public surface and what all of them share.
+/// The class has one file per concern. Start with Requests (reads and writes), Answers (acknowledgements) and Degrade (the secondary is
+/// lost). This file has the public surface and the shared state.
 /// </remarks>
 public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner
 {
     internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
 
     internal const string OlderCopy =
-        "this is an older copy: it never had the data that was last in sync on both nodes. Was another pool mounted here meanwhile, or a backup put back? "
+        "this is an older copy: it never had the data that was last in sync on both nodes. Was another pool mounted here meanwhile, or a backup restored? "
         + "If no better copy is left, write the volume's UID into the file accept-disk beside the disk, and restart the agent";
 
     private readonly PrimaryReplicaOptions options;
@@ -25,13 +25,13 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly IBlockDevice local;
     private readonly ReplicaLineage? lineage;
 
-    /// <summary>Every write and flush is in it from its beginning to its answer. Held while the secondary comes, and for a checkpoint.</summary>
+    /// <summary>Every write and flush is inside this gate until it is answered. An attach and a checkpoint hold it.</summary>
     private readonly RequestGate gate = new();
 
     /// <summary>Ranges that are being written. Requests and copies of the same range wait for each other.</summary>
     private readonly RangeLock inFlight = new();
 
-    /// <summary>Attach, checkpoint and stop: one at a time.</summary>
+    /// <summary>Serializes attach, checkpoint and stop.</summary>
     private readonly SemaphoreSlim calls = new(1);
 
     private readonly OwnedTasks tasks = new();
@@ -60,7 +60,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
 
-        // Whoever never asks for Confirmed must not be told of it by the finalizer.
+        // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(
             static ended => _ = ended.Exception,
             CancellationToken.None,
@@ -74,41 +74,40 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     public ServeState ServeState => serve.State;
 
-    /// <summary>For people: why the state is what it is.</summary>
     public string ServeReason => serve.Reason;
 
-    /// <summary>As last read or written; null before the arbiter's first answer.</summary>
+    /// <summary>The record as last read or written. Null before the arbiter's first answer.</summary>
     public VolumeRecord? Record => records.Current;
 
-    /// <summary>Of the resync that runs or ran last; null where there was none.</summary>
+    /// <summary>Progress of the current or last resync, if any.</summary>
     public ResyncProgress? ResyncProgress => Volatile.Read(ref resync)?.Progress;
 
-    /// <summary>The most that a resync sends in a second; 0: no limit. A change applies at once.</summary>
+    /// <summary>The rate limit of a resync, or 0 for none. A change applies at once.</summary>
     public long ResyncBytesPerSecond
     {
         get => resyncLimit.BytesPerSecond;
         set => resyncLimit.BytesPerSecond = value;
     }
 
-    /// <summary>The end of the resync that runs (or ran last): true where the secondary is recorded as InSync.</summary>
+    /// <summary>Completes when the current or last resync ends. True if the secondary is then recorded as InSync.</summary>
     public Task<bool> ResyncCompletion { get; private set; } = Task.FromResult(true);
 
-    /// <summary>What the secondary that is attached was brought in sync by; null where there is none.</summary>
+    /// <summary>How the attached secondary was brought in sync. Null if none is attached.</summary>
     public AttachMode? AttachedMode => Attached?.Mode;
 
-    /// <summary>Of the secondary that is attached: blocks that it had changed alone under an older term, and that are overwritten.</summary>
+    /// <summary>Bytes that the attached secondary wrote as a degraded primary of an older term, and that the resync overwrites.</summary>
     public long RolledBackBytes => Attached?.RolledBackBytes ?? 0;
 
-    /// <summary>Ends when the arbiter has confirmed the term; fails with Superseded where a newer one exists.</summary>
+    /// <summary>Completes when the arbiter has confirmed the term. Fails with Superseded if a newer term exists.</summary>
     public Task Confirmed => confirmed.Task;
 
-    /// <summary>Which content this is, and what differs from the secondary's; null where none is kept.</summary>
+    /// <summary>Null if the replica keeps no lineage.</summary>
     public LineageRecord? Lineage => lineage?.Record;
 
-    /// <summary>Why another copy should become primary; null: there is no reason.</summary>
+    /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
     public string? FailoverReason => records.HoldsOlderCopy ? OlderCopy : awaitsTakeover ? MissesWrites : IsDiskHung ? DiskHung : null;
 
-    /// <summary>Bytes that the secondary misses, as far as a map is kept.</summary>
+    /// <summary>Bytes that the secondary lacks. Null if no dirty map is kept.</summary>
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
 
     /// <summary>False while only the secondary has some content, because the local disk failed to write or to read it.</summary>
@@ -118,15 +117,11 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     public DeviceCapabilities Capabilities => local.Capabilities;
 
-    /// <summary>Opens the primary under the term of its options; I/O is held until the arbiter has confirmed it.</summary>
-    /// <param name="options">Who, and under which term.</param>
-    /// <param name="local">The primary disk (or a promoted secondary's serving device). Not owned: the caller disposes it afterwards.</param>
-    /// <param name="arbiter">Asked before this replica goes on alone.</param>
-    /// <param name="terms">Of this node and volume.</param>
-    /// <param name="time">Of all timeouts.</param>
-    /// <param name="observer">Told what happens.</param>
-    /// <param name="lineage">Of this replica, not owned; without one every resync is a full copy.</param>
-    /// <exception cref="StaleTermException">this node has seen a higher term.</exception>
+    /// <summary>Opens the primary. It holds all I/O until the arbiter has confirmed its term.</summary>
+    /// <param name="local">The primary disk, or <see cref="SecondaryReplica.PromotedDisk"/>. The caller disposes it after the
+    /// replica.</param>
+    /// <param name="lineage">Not owned. Without it, every resync is a full copy.</param>
+    /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public static async ValueTask<PrimaryReplica> OpenAsync(
         PrimaryReplicaOptions options,
         IBlockDevice local,
@@ -144,18 +139,18 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         return replica;
     }
 
-    /// <summary>Starts replication to a secondary that was started before: <see cref="AttachSecondaryAsync"/>, the first time.</summary>
+    /// <summary>QEMU's name for the first <see cref="AttachSecondaryAsync"/>. The secondary must be started first.</summary>
     public ValueTask StartAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token = default) =>
         AttachAsync(term, link, mode, token);
 
     /// <summary>
-    /// Adds the one remote child. Returns when writes are forwarded and (Full, Recopy) the copy has begun; <see cref="ResyncCompletion"/>
-    /// is its end. The link belongs to the replica from the call on, also where it throws.
+    /// Returns when writes are forwarded and any resync has started. See <see cref="ResyncCompletion"/> for its end. The replica owns the
+    /// link from this call on, also if it throws.
     /// </summary>
     public ValueTask AttachSecondaryAsync(Term term, IReplicationLink link, AttachMode mode, CancellationToken token = default) =>
         AttachAsync(term, link, mode, token);
 
-    /// <summary>Removes the remote child: Stale is recorded before the next write is acknowledged; ends when it is.</summary>
+    /// <summary>Returns when the record says Stale. No further write is acknowledged before that.</summary>
     public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) =>
         serve.State == ServeState.Replicating && outOfSync.ToRepair is { CountSet: > 0 } failed ? throw new ReplicationException(
             ReplicationFault.WrongState,
@@ -163,13 +158,15 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
             + "If that does not happen, switch over to the secondary")
         : serve.State is ServeState.Replicating or ServeState.Waiting && lineage is { Record.MayMissWrites: true } ? throw new ReplicationException(
             ReplicationFault.WrongState,
-            "the primary lost power and has not copied yet from the secondary what it may have lost: detach it when that has ended")
+            "the primary lost power and is still recovering writes from the secondary. Detach the secondary after that")
         : DetachAsync(term, token);
 
-    /// <summary>The secondary has refused to be attached, so it has nothing that this primary lacks, or belongs to another content.</summary>
+    /// <summary>
+    /// Detaches without the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
+    /// </summary>
     internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, token);
 
-    /// <summary>For a status: of whatever term, also of one that is over.</summary>
+    /// <summary>The latched error for status reports, without a check of the term.</summary>
     public LatchedError? FirstError => errors.First;
 
     public LatchedError? GetError(Term term)
@@ -178,7 +175,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         return errors.First;
     }
 
-    /// <summary>The disk as one connection of the guest uses it. The methods of this class itself are for callers that never end.</summary>
+    /// <summary>Opens the disk for one guest connection. The I/O methods below use a connection that never ends.</summary>
     public IClientDevice OpenClient() => new GuestConnection(this, serve);
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => ReadAsync(defaultConnection, offsetBytes, destination);
@@ -189,8 +186,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         WriteZeroesAsync(defaultConnection, range, flags);
 
-    /// <summary>A discard leaves old bytes or zeroes, as each disk likes; replicas must be equal, so it is carried out as zeroes on both,
-    /// and not at all where that would mean writing them.</summary>
+    /// <summary>
+    /// A discard may leave old bytes or zeroes, which would make the replicas differ. So both disks are zeroed instead. If either cannot
+    /// zero fast, the discard does nothing.
+    /// </summary>
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => DiscardAsync(defaultConnection, range, flags);
 
     public ValueTask<BlockStatus> FlushAsync() => FlushAsync(defaultConnection);

@@ -8,30 +8,33 @@ public enum ServeState
     /// <summary>Holds all I/O until the arbiter has confirmed that the term still stands.</summary>
     Confirming,
 
-    /// <summary>The record says InSync, and the secondary is not attached yet (after a restart): all I/O is held,
-    /// because what was in flight at the crash may differ between the two.</summary>
+    /// <summary>
+    /// The primary has restarted, and its InSync secondary is not attached yet. All I/O is held, because the disks may differ in writes
+    /// that were in flight at the crash.
+    /// </summary>
     Waiting,
 
-    /// <summary>Writes go to both replicas; the secondary may be promoted, or is being filled.</summary>
+    /// <summary>Writes go to both replicas. The secondary is in sync or under resync.</summary>
     Replicating,
 
-    /// <summary>A forward failed: acknowledgements of writes are held until Stale is recorded. Reads are served for a moment, and then held as well:
-    /// the other copy may have been promoted.</summary>
+    /// <summary>
+    /// A forward failed. Acknowledgements are held until Stale is recorded. After a moment reads are held too, because the other copy may
+    /// have been promoted.
+    /// </summary>
     Suspended,
 
-    /// <summary>Writes go to the local disk alone; the record says Stale, or None.</summary>
+    /// <summary>Writes go to the local disk only. The record does not say InSync.</summary>
     Degraded,
 
     /// <summary>A newer term exists: every request is refused with <see cref="Colo.Blocks.BlockStatus.Shutdown"/>.</summary>
     Fenced,
 
-    /// <summary>Disposed.</summary>
     Closed,
 }
 
 /// <summary>
-/// Whether a primary may serve: one state, its reason, and the requests whose answers are held while it is Suspended. Every change is
-/// atomic with taking the held ones out, so that none is held for ever.
+/// The <see cref="ServeState"/> of a primary, and the requests that are held while it is Suspended. A state change takes the held requests
+/// atomically, so that none is held forever.
 /// </summary>
 internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfSyncRegions, IReplicationObserver observer)
 {
@@ -48,13 +51,13 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
 
     public bool IsOver => State is ServeState.Fenced or ServeState.Closed;
 
-    /// <summary>Reads wait as well. What the local disk holds may not be what the guest would read after a failover.</summary>
+    /// <summary>True if reads must wait, because the local disk may differ from what the guest would read after a failover.</summary>
     public bool HoldsReads => State is ServeState.Confirming or ServeState.Waiting || (State == ServeState.Suspended && holdsReads);
 
-    /// <summary>Ends at the next change after this property was read: read it before <see cref="State"/>.</summary>
+    /// <summary>Completes at the next change. Read it before <see cref="State"/> to miss none.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
 
-    /// <summary>Changes the state if it is one of <paramref name="from"/>, and answers what was held in the one before.</summary>
+    /// <summary>Changes the state if it is one of <paramref name="from"/>, and answers the held requests.</summary>
     public bool TryChange(ReadOnlySpan<ServeState> from, ServeState to, string reason)
     {
         TaskCompletionSource ended;
@@ -91,7 +94,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         return true;
     }
 
-    /// <summary>While Suspended: why it takes so long.</summary>
+    /// <summary>Updates the reason if the state is Suspended.</summary>
     public void Explain(string reason)
     {
         lock (gate)
@@ -100,7 +103,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         }
     }
 
-    /// <summary>While Suspended: holds reads too, until <see cref="ReleaseReads"/> or the next state.</summary>
+    /// <summary>Makes a Suspended primary hold reads too, until <see cref="ReleaseReads"/> or the next state.</summary>
     public void HoldReads() => holdsReads = true;
 
     public void ReleaseReads()
@@ -117,8 +120,8 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     }
 
     /// <summary>
-    /// For a request that was not acknowledged: held while Suspended; otherwise answered with what the local disk said, now that the
-    /// record allows it, or refused.
+    /// Holds an unacknowledged request while the state is Suspended. Otherwise answers it with the local disk's result, or with Shutdown if
+    /// the primary or the connection has ended.
     /// </summary>
     public void HoldOrEnd(QuorumRequest request)
     {
@@ -128,7 +131,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         }
     }
 
-    /// <summary>Answers what is held for a connection that has ended: nobody waits for the record any more.</summary>
+    /// <summary>Fails the held requests of a connection that has ended.</summary>
     public void EndHeld(GuestConnection ended)
     {
         QuorumRequest[] orphans;
@@ -144,9 +147,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         }
     }
 
-    /// <summary>
-    /// While Suspended: the ranges of all writes whose answer was held. The replicas may differ there, and the record does not say so yet.
-    /// </summary>
+    /// <summary>Adds the ranges of all writes held since the primary was suspended. The disks may differ there.</summary>
     public void CopyUnrecordedTo(List<BlockRange> ranges)
     {
         lock (gate)
@@ -172,7 +173,7 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
                 unrecorded.Add(request.Range);
             }
 
-            // Taken out before others can see the request, and released behind the lock: the release runs whoever waits for it.
+            // Take the range before other threads can see the request. Release it outside the lock, because that runs its waiters.
             range = request.TakeRange();
             isHeld = !request.Guest!.HasEnded;
             if (isHeld)

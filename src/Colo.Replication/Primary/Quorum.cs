@@ -5,9 +5,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The children of the primary's disk: the local one first, and at most one remote (QEMU's quorum with read-pattern=fifo). Writes go to
-/// both; the remote is read only where the local fails. The remote comes and goes while requests run (x-blockdev-change); its adder
-/// decides when, and what an answer means.
+/// Sends a write to the local disk and the secondary, and waits for both answers. It corresponds to QEMU's quorum driver with two children.
+/// The remote child can be added and removed while requests run (x-blockdev-change). The owner decides what the answers mean.
 /// </summary>
 internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvider time)
 {
@@ -17,12 +16,12 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     private IReplicationLink? remote;
     private long requests;
 
-    /// <summary>Calls to the local disk that are no requests of the quorum: reads, and the regular flush.</summary>
+    /// <summary>Local calls that bypass the quorum: reads and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
 
     public IReplicationLink? Remote => Volatile.Read(ref remote);
 
-    /// <summary>Of the guest, so far; may be off by those that begin at this moment.</summary>
+    /// <summary>The approximate number of guest requests so far.</summary>
     public long Requests => Volatile.Read(ref requests);
 
     public IQuorumOwner Owner { get; } = owner;
@@ -31,13 +30,13 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     {
         if (Interlocked.CompareExchange(ref remote, child, null) is not null)
         {
-            throw new ReplicationException(ReplicationFault.WrongState, "the quorum has its remote child already: detach it first");
+            throw new ReplicationException(ReplicationFault.WrongState, "a secondary is already attached; detach it first");
         }
     }
 
     public IReplicationLink? RemoveChild() => Interlocked.Exchange(ref remote, null);
 
-    /// <summary>Sends a write to both children: queued on the remote first, so that it travels while the local disk works.</summary>
+    /// <summary>Queues the write on the link first, so that it travels while the local disk works.</summary>
     public ValueTask<BlockStatus> Write(
         GuestConnection guest, RangeLock.Held held, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
@@ -63,7 +62,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         return request.Run(local.FlushAsync());
     }
 
-    /// <summary>Both children have answered, now or before: acknowledged, or judged.</summary>
+    /// <summary>Passes a request that both disks have answered to the owner.</summary>
     public void Settle(QuorumRequest request)
     {
         if (Owner.TryAcknowledge(request))
@@ -76,7 +75,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         }
     }
 
-    /// <summary>How long the oldest unanswered forward has been waiting; zero where there is none.</summary>
+    /// <summary>The age of the oldest pending forward, or zero.</summary>
     public TimeSpan OldestForward()
     {
         long now = time.GetTimestamp();
@@ -90,7 +89,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         return time.GetElapsedTime(oldest, now);
     }
 
-    /// <summary>When the oldest call began that the local disk has not answered. Null: all are answered.</summary>
+    /// <summary>The start timestamp of the oldest pending call to the local disk, if any.</summary>
     public long? OldestLocalCall()
     {
         long? oldest = LocalCalls.Oldest();
@@ -137,19 +136,19 @@ internal enum RequestKind
     Flush,
 }
 
-/// <summary>Judges a request that both children have answered: by <see cref="QuorumRequest.Finish"/>, now or later.</summary>
+/// <summary>Decides the result of a request that both disks have answered.</summary>
 internal interface IQuorumOwner
 {
-    /// <summary>True where Ok is the answer: the owner has let go of the request.</summary>
+    /// <summary>Returns true if the result is Ok. The owner no longer uses the request then.</summary>
     bool TryAcknowledge(QuorumRequest request);
 
-    /// <summary>Not acknowledged: the owner finishes the request, now or later.</summary>
+    /// <summary>The owner must call <see cref="QuorumRequest.Finish"/>, now or later.</summary>
     void HandleFailedOrLate(QuorumRequest request);
 }
 
 /// <summary>
-/// One request that goes to both children and waits for both answers: on the threads that bring them, without allocation. Pooled: it
-/// returns to its quorum when its result is taken.
+/// A request that waits for both disks. It completes on the thread that delivers the later answer, without allocation. It returns to the
+/// quorum's pool when its result is read.
 /// </summary>
 internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
 {
@@ -170,7 +169,6 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         onRemote = RemoteAnswered;
     }
 
-    /// <summary>Whose request it is.</summary>
     public GuestConnection? Guest { get; private set; }
 
     public RequestKind Kind { get; private set; }
@@ -186,13 +184,12 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
 
     public BlockStatus Remote { get; set; }
 
-    /// <summary>Timestamp of the forward.</summary>
     public long BegunAt { get; private set; }
 
-    /// <summary>Timestamp of the forward; 0 where it was answered.</summary>
+    /// <summary>Timestamp of the forward, or 0 once it is answered.</summary>
     public long ForwardedAt => Volatile.Read(ref forwardedAt);
 
-    /// <summary>Timestamp of the call to the local disk; 0 where it was answered.</summary>
+    /// <summary>Timestamp of the call to the local disk, or 0 once it is answered.</summary>
     public long LocalStartedAt => Volatile.Read(ref localStartedAt);
 
     public void Begin(
@@ -203,7 +200,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         Range = range;
         Flags = flags;
         Held = held;
-        // One for each child, and one for the caller: nothing is judged before both were asked.
+        // One count per disk and one for the caller, so that the request cannot complete before both calls were made.
         pending = 3;
         BegunAt = timestamp;
         Volatile.Write(ref forwardedAt, timestamp);
@@ -299,7 +296,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         quorum.Settle(this);
     }
 
-    /// <summary>A device that throws has failed the request; what it threw is its own bug, and the guest gets an answer all the same.</summary>
+    /// <summary>An exception is a bug of the device. The guest still gets an answer.</summary>
     private static BlockStatus StatusOf(ref ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter answer)
     {
         try
@@ -315,12 +312,12 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     }
 }
 
-/// <summary>Calls to a disk that it has not answered yet. For calls that wait for the disk anyway.</summary>
+/// <summary>Tracks pending calls to a disk, to detect that it hangs. It allocates, so use it only for calls that wait anyway.</summary>
 internal sealed class PendingCalls(TimeProvider time)
 {
     private readonly Lock gate = new();
 
-    /// <summary>When they began, the oldest first.</summary>
+    /// <summary>Start timestamps, oldest first.</summary>
     private readonly LinkedList<long> begun = [];
 
     public async ValueTask<BlockStatus> WaitAsync(ValueTask<BlockStatus> call)
@@ -344,7 +341,7 @@ internal sealed class PendingCalls(TimeProvider time)
         }
     }
 
-    /// <returns>Null: all are answered.</returns>
+    /// <returns>Null if no call is pending.</returns>
     public long? Oldest()
     {
         lock (gate)

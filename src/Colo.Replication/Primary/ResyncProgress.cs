@@ -7,16 +7,10 @@ public enum ResyncState
     Interrupted,
 }
 
-/// <summary>How far a resync is.</summary>
-/// <param name="State">Running, or how it ended.</param>
-/// <param name="Mode">How much of the device is to be copied.</param>
-/// <param name="DoneBytes">Copied, in disk order.</param>
-/// <param name="TotalBytes">To be copied: what differs, or the device.</param>
-/// <param name="ZeroBytes">Of what is done: sent as zeroes rather than data.</param>
-/// <param name="BytesPerSecond">Since the start.</param>
-/// <param name="Started">When.</param>
-/// <param name="EstimatedFinish">At the present speed; null before there is one.</param>
-/// <param name="Failure">Why it was interrupted. While it runs: what it cannot read; it tries again by itself.</param>
+/// <param name="TotalBytes">Size of all ranges to copy.</param>
+/// <param name="ZeroBytes">The part of DoneBytes that was sent as zeroes.</param>
+/// <param name="BytesPerSecond">Average since the start.</param>
+/// <param name="Failure">Why the resync was interrupted. While it runs, the unreadable sector that it is retrying.</param>
 public sealed record ResyncProgress(
     ResyncState State,
     AttachMode Mode,
@@ -25,5 +19,4 @@ public sealed record ResyncProgress(
     long ZeroBytes,
     long BytesPerSecond,
     DateTimeOffset Started,
-    DateTimeOffset? EstimatedFinish,
     string? Failure = null);

@@ -1,18 +1,16 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// How fast a resync may go: to its rate, where one is set; and while the guest writes, each worker rests as long as it has worked, so that
-/// the guest keeps at least half of disks and link.
+/// Keeps a resync or verify within its rate limit. While the guest writes, each worker also pauses as long as it has worked. The guest so
+/// keeps at least half of the disks and the link.
 /// </summary>
-/// <param name="guestRequests">How many the guest has made so far.</param>
-/// <param name="limit">Of the primary.</param>
-/// <param name="time">The replica's.</param>
+/// <param name="guestRequests">Returns the number of guest requests so far.</param>
 internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit, TimeProvider time)
 {
-    /// <summary>A chunk that took longer was held up by the guest itself, or by a slow disk: more rest would not help.</summary>
+    /// <summary>A chunk that took longer was delayed by the guest or a slow disk. A longer pause would not help.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Task.Delay takes no more than 49 days. Somebody who sets a limit of bytes waits longer for a chunk.</summary>
+    /// <summary>Task.Delay accepts at most 49 days. A limit of a few bytes per second would exceed that.</summary>
     private static readonly TimeSpan LongestPauseForLimit = TimeSpan.FromDays(30);
 
     private readonly Lock counting = new();
@@ -21,13 +19,12 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
     private long countedBytes;
     private long seen = guestRequests();
 
-    /// <summary>Rests after each chunk, until the limit changes.</summary>
-    /// <param name="bytes">Sent since the last call. Zeroes do not count.</param>
+    /// <summary>Pauses after a chunk. A change of the limit ends the pause.</summary>
+    /// <param name="bytes">Bytes sent since the last call, without zeroes.</param>
     /// <param name="worked">How long the chunk took.</param>
-    /// <param name="stopped">Ends the rest.</param>
     public async ValueTask PauseAsync(long bytes, TimeSpan worked, CancellationToken stopped)
     {
-        // Read before the limit is: a change in between ends the rest at once.
+        // Read this before the limit, so that a change in between ends the pause at once.
         Task changed = limit.Changed;
         TimeSpan pause = PauseAfter(bytes, worked);
         if (pause > TimeSpan.Zero)
@@ -38,7 +35,6 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
         }
     }
 
-    /// <summary>How long the worker that has just copied so many bytes does nothing.</summary>
     internal TimeSpan PauseAfter(long bytes, TimeSpan worked)
     {
         TimeSpan forGuest = PauseForGuest(worked);
@@ -76,14 +72,13 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
     }
 }
 
-/// <summary>The most that the resyncs of a primary send in a second. A change applies at once, also to a resync that runs.</summary>
-/// <param name="bytesPerSecond">0: no limit.</param>
+/// <summary>The rate limit of a resync or verify. A change applies at once.</summary>
 internal sealed class ResyncLimit(long bytesPerSecond)
 {
     private long current = bytesPerSecond;
     private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>0: no limit.</summary>
+    /// <summary>0 means no limit.</summary>
     public long BytesPerSecond
     {
         get => Interlocked.Read(ref current);
@@ -96,6 +91,5 @@ internal sealed class ResyncLimit(long bytesPerSecond)
         }
     }
 
-    /// <summary>Ends with the next change.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
 }

@@ -4,8 +4,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// What the secondary VM sees: active over hidden over secondary disk. Its caller sees to it that all of one request happens in one
-/// epoch, by holding the gate.
+/// Reads and writes the layered disk: active over hidden over secondary disk. The caller must be inside the gate, so that a request stays
+/// within one epoch.
 /// </summary>
 internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
 {
@@ -35,7 +35,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
                 return status;
             }
 
-            // A grain's bit is set before its overwrite begins: still clear means that what was read is the old content.
+            // A grain's bit is set before it is overwritten. If the bit is still clear, the read returned the old content.
             if (layer == Layer.Secondary && buffers.Copied.IsAnySet(new(offsetBytes, length)))
             {
                 continue;
@@ -48,7 +48,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
         return BlockStatus.Ok;
     }
 
-    /// <summary>Writes into the active disk: whole grains as they are, the ends of the range filled from the view.</summary>
+    /// <summary>Writes to the active disk. Partial grains at the ends are completed from the lower layers.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<BlockStatus> WriteAsync(
         CheckpointBuffers buffers, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
@@ -93,10 +93,10 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
         }
     }
 
-    /// <summary>The layer that holds the grain at an offset, and for how many bytes on the same is true.</summary>
+    /// <summary>Finds the layer that holds an offset, and the length of the run in that layer.</summary>
     private static Layer Locate(CheckpointBuffers buffers, long offsetBytes, int maxBytes, out int length)
     {
-        // The smaller of the two grains: both change only at its multiples.
+        // The layer can change only at multiples of the smaller grain size.
         int grain = Math.Min(buffers.Copied.GrainBytes, buffers.Written.GrainBytes);
         Layer layer = LayerOf(buffers, offsetBytes);
         long end = offsetBytes + maxBytes;
@@ -113,7 +113,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
     private static Layer LayerOf(CheckpointBuffers buffers, long offset) =>
         buffers.Written.IsSet(offset) ? Layer.Active : buffers.Copied.IsSet(offset) ? Layer.Hidden : Layer.Secondary;
 
-    /// <summary>The end of the part of one grain at an incomplete end of the range, or of all the whole grains in its middle.</summary>
+    /// <summary>Returns the end of the next piece, which is either one partial grain or a run of whole grains.</summary>
     private static long NextPiece(DirtyBitmap written, long offset, long end, out bool whole)
     {
         int grain = written.GrainBytes;

@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Has the next pair of buffers ready before it is needed, and drops the old one behind the checkpoint's back: what makes a checkpoint
-/// O(1). Owns every pair that is not in use.
+/// Creates the next checkpoint buffers in advance and deletes the old ones in the background, so that a checkpoint takes constant time. It
+/// owns all buffers that are not in use.
 /// </summary>
 internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorLatch errors)
 {
@@ -13,7 +13,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
     private Task dropping = Task.CompletedTask;
     private bool isClosed;
 
-    /// <summary>The record, and the pair it names, adopted; null where that pair is not there or does not count.</summary>
+    /// <summary>Reads the epoch record and reopens its buffers. They are null if they are missing or the phase does not use them.</summary>
     public async ValueTask<(EpochRecord Record, CheckpointBuffers? Adopted)> OpenAsync()
     {
         EpochRecord record = await store.ReadAsync();
@@ -26,7 +26,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
             RequireLength(adopted);
         }
 
-        // Not before the pair in use was adopted: if that fails, nothing may go on making files beside the next try.
+        // Prepare only after the adoption has succeeded. Otherwise a background task would create files during the next attempt.
         if (adopted is not null && record.Phase is EpochPhase.Replicating or EpochPhase.FillingOverOlder)
         {
             prepared = PrepareAsync(nextEpoch);
@@ -35,13 +35,13 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         return (record, adopted);
     }
 
-    /// <summary>The next pair, fresh; waits where it is not ready yet. Error 6 is latched where it cannot be made.</summary>
+    /// <summary>Waits for the next empty buffers. A failure is latched as <see cref="ReplicationError.MakeEmpty"/>.</summary>
     public async ValueTask<CheckpointBuffers> TakeAsync()
     {
         RequireOpen();
         if (prepared is null or { IsFaulted: true })
         {
-            // There may have been no room for it before the former pair was removed.
+            // Retry, because deleting the previous buffers may have freed space.
             prepared = PrepareAsync(nextEpoch);
         }
 
@@ -54,7 +54,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         catch (Exception e) when (e is IOException or BlockIoException or UnauthorizedAccessException)
         {
             prepared = null;
-            throw Failed($"fresh buffers cannot be made: {e.Message}", e);
+            throw Failed($"new checkpoint buffers cannot be created: {e.Message}", e);
         }
     }
 
@@ -68,10 +68,9 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    /// <param name="record">From now on the one that a restart finds.</param>
-    /// <param name="taken">The fresh pair that it names and that the caller owns from now on; null where it names the present one.</param>
-    /// <exception cref="ReplicationException">it was not recorded; error 6 is latched. The pair is still the next one, unless its files are
-    /// gone: then the next one is made anew.</exception>
+    /// <param name="taken">The new buffers that the record names. The caller owns them afterwards. Null keeps the current ones.</param>
+    /// <exception cref="ReplicationException">The record was not stored, and the error is latched. The next attempt uses the same buffers,
+    /// unless their files are gone.</exception>
     public async ValueTask CommitAsync(EpochRecord record, CheckpointBuffers? taken)
     {
         RequireOpen();
@@ -81,7 +80,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
         catch (FileNotFoundException e) when (taken is not null)
         {
-            // Under another number: whatever has the old names now is not ours to overwrite.
+            // Skip this epoch number. Files that now have its names are not ours to overwrite.
             (prepared, nextEpoch) = (null, taken.Pair.Epoch + 1);
             await CloseAsync(taken);
             throw Failed($"epoch {record.Epoch} cannot begin: {e.Message}", e);
@@ -98,7 +97,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    /// <summary>As <see cref="CommitAsync"/> of the present pair; false where it was not recorded.</summary>
+    /// <summary>Stores a new phase for the current buffers.</summary>
     public async ValueTask<bool> TryCommitAsync(EpochRecord record)
     {
         try
@@ -147,7 +146,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    /// <summary>The next process, or the next opening in this one, has the files from here on.</summary>
+    /// <summary>After the close, the files belong to the next replica that opens them.</summary>
     private void RequireOpen()
     {
         if (isClosed)
@@ -175,7 +174,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Its space stays taken until the next process removes it: not a reason to fail a checkpoint that has happened.
+            // The checkpoint has already succeeded. The files take space until the next process removes them.
             errors.Report(ReplicationError.MakeEmpty, BlockStatus.IoError, $"the buffers of epoch {old.Pair.Epoch} cannot be removed: {e.Message}");
         }
     }

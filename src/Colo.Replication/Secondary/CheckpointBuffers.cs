@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The hidden and the active disk of one epoch, and in memory which grains each of them holds. Bits are set, never cleared: an epoch
-/// ends by dropping the whole.
+/// The hidden and active disk of one epoch, with bitmaps of the grains that they hold. Bits are never cleared. A checkpoint replaces the
+/// whole object.
 /// </summary>
 internal sealed class CheckpointBuffers
 {
@@ -31,20 +31,20 @@ internal sealed class CheckpointBuffers
     /// <summary>Grains that the active disk holds.</summary>
     public DirtyBitmap Written { get; }
 
-    /// <summary>First touches of overlapping grains wait for the one copy.</summary>
+    /// <summary>Makes concurrent first writes to a grain wait for a single copy.</summary>
     public RangeLock Copying { get; } = new();
 
-    /// <summary>Fills of partly written grains of the active disk.</summary>
+    /// <summary>Serializes the read-modify-write of partial grains in the active disk.</summary>
     public RangeLock Filling { get; } = new();
 
-    /// <summary>Whoever waits for room waits for this: the epoch is over.</summary>
+    /// <summary>Completes when the epoch ends. Writes that wait for space await it.</summary>
     public TaskCompletionSource Ended { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public long AllocatedBytes => Hidden.AllocatedBytes + Active.AllocatedBytes;
 
     public static CheckpointBuffers Fresh(EpochOverlays pair) => new(pair);
 
-    /// <summary>What a previous process left: the overlays' own mapping says which grains they hold.</summary>
+    /// <summary>Reopens the buffers of a previous process, and rebuilds the bitmaps from their allocated extents.</summary>
     public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair)
     {
         CheckpointBuffers buffers = new(pair);
@@ -53,8 +53,10 @@ internal sealed class CheckpointBuffers
         return buffers;
     }
 
-    /// <summary>Reserves room for one copy, so that copies under way at the same time stay within the limit together.
-    /// <see cref="EndReservation"/> follows if it is true.</summary>
+    /// <summary>
+    /// Reserves space for one copy, so that concurrent copies stay within the limit. After true, the caller must call
+    /// <see cref="EndReservation"/>.
+    /// </summary>
     public bool TryReserve(long bytes, long limitBytes)
     {
         long reserved = Interlocked.Add(ref reservedBytes, bytes);

@@ -4,16 +4,16 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Saves what the secondary disk holds into the hidden disk before the first overwrite of each grain in an epoch. Once per grain; a copy
-/// that failed latches error 3, and the write must not happen.
+/// Saves a grain of the secondary disk to the hidden disk before its first overwrite in an epoch. If the copy fails, the write must not
+/// happen.
 /// </summary>
 internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, ErrorLatch errors, IReplicationObserver observer)
 {
-    /// <summary>A run of untouched grains is copied in pieces of at most this: one read and one write for a 1 MiB request.</summary>
+    /// <summary>The largest single copy. A 1 MiB request needs one read and one write.</summary>
     private const int MaxRunBytes = 1 << 20;
 
-    /// <summary>Ok: every grain of the range is in the hidden disk. Overflow: the buffer is at its limit. NoSpace: its medium is full before that. Anything
-    /// else: error 3 is latched.</summary>
+    /// <returns>Ok if the hidden disk has all grains of the range. Overflow if the buffer is at its limit. NoSpace if its medium is full.
+    /// Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range)
     {
@@ -53,7 +53,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
         return BlockStatus.Ok;
     }
 
-    /// <summary>The first run of grains that are not copied yet; bounded, so that a huge bitmap is never searched for a small write.</summary>
+    /// <summary>Finds the next run of uncopied grains. The search is bounded, so that a small write never scans a huge bitmap.</summary>
     private static bool NextRun(DirtyBitmap copied, long from, long end, out BlockRange run)
     {
         while (from < end && copied.IsSet(from))
@@ -71,7 +71,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
         return from < end;
     }
 
-    /// <summary>Where the copy ended; or a status, negated.</summary>
+    /// <returns>The end offset of the copy, or a negated <see cref="BlockStatus"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<long> CopyRunAsync(CheckpointBuffers buffers, BlockRange run)
     {
@@ -106,7 +106,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
     {
         errors.Report(ReplicationError.Backup, status, message);
 
-        // These two mean "no room" to the caller. A device that answers them has just failed.
+        // The caller would take these two for a full buffer, but here the device has failed.
         return -(long)(status is BlockStatus.Overflow or BlockStatus.NoSpace ? BlockStatus.IoError : status);
     }
 }

@@ -3,48 +3,47 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// A promoted secondary at its last checkpoint: serves active over hidden over secondary disk at once, and meanwhile commits the upper two
-/// into the lower. Until the commit is complete the buffers stay the truth for every grain they hold, so that doing it again after a
-/// kill, from the start, gives the same disk.
+/// Serves the last checkpoint after a failover, and meanwhile commits the active and hidden disk into the secondary disk. The buffers stay
+/// authoritative for their grains until the commit is complete. So a commit that restarts after a crash gives the same result.
 /// </summary>
-/// <remarks>Guest writes go to the active disk where the active or hidden disk holds the grain, and through to the secondary disk as well,
-/// whether the commit has passed there or not; elsewhere to the secondary disk alone. If the secondary disk refuses such a write, the commit has
-/// failed and the guest's write has not. After a failed commit (FAILOVER_FAILED) nothing goes through until it is repeated. The buffers are lost with the machine, and the disk holds parts of two epochs until the commit is complete. Whoever
-/// promises that data is durable waits for <see cref="Completion"/>.</remarks>
+/// <remarks>
+/// A guest write to a buffered grain goes to the active disk and through to the secondary disk, wherever the commit is. If the
+/// write-through fails, the commit fails but the guest's write does not. Write-through then stops until the retry. Writes to other grains
+/// go to the secondary disk only. A power loss destroys the buffers and leaves an inconsistent disk, so flushes must wait for
+/// <see cref="Completion"/>.
+/// </remarks>
 internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffers, ActiveDisk view, ErrorLatch errors)
 {
     private const int ChunkBytes = 1 << 20;
 
-    /// <summary>Between the committer and the guest's writes.</summary>
+    /// <summary>Keeps the commit and guest writes out of each other's ranges.</summary>
     private readonly RangeLock inFlight = new();
     private volatile bool failed;
     private volatile TaskCompletionSource<BlockStatus> completion = Pending();
 
-    /// <summary>
-    /// The answer to a flush that comes before the commit has ended. Ok: the disk alone holds every write that was answered before, durably.
-    /// </summary>
+    /// <summary>The result of a flush during the commit. Ok means that every completed write is durable on the secondary disk.</summary>
     public Task<BlockStatus> Completion => completion.Task;
 
-    /// <summary>Before the commit is repeated.</summary>
+    /// <summary>Resets the state before the commit runs again.</summary>
     public void Retry()
     {
         failed = false;
         completion = Pending();
     }
 
-    /// <summary>With the gate held, or when the replica is closed.</summary>
+    /// <summary>Called with the gate held, or when the replica closes.</summary>
     public void End(BlockStatus status)
     {
         failed = status != BlockStatus.Ok;
         completion.TrySetResult(status);
     }
 
-    /// <summary>After a complete run: what it wrote is durable, and the disk alone is recorded as the truth.</summary>
+    /// <summary>Flushes the disk after a complete run, and records that the buffers are no longer needed.</summary>
     public async ValueTask<bool> TryRecordAsync(BufferRotation rotation, long epoch)
     {
         if (failed)
         {
-            // A guest write could not go through, perhaps behind the committer.
+            // A write-through failed, perhaps in a range that was already committed.
             return false;
         }
 
@@ -107,8 +106,8 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
         return BlockStatus.Ok;
     }
 
-    /// <summary>Copies all that the buffers hold into the secondary disk and makes it durable. Error 7 is latched where that fails. Null if the
-    /// token ended it: flushes that wait are then answered with Shutdown.</summary>
+    /// <summary>Copies the buffers into the secondary disk and flushes it.</summary>
+    /// <returns>False after an error, which is latched. Null if cancelled. Waiting flushes then get Shutdown.</returns>
     public async Task<bool?> RunAsync(CancellationToken token)
     {
         for (long from = 0; NextHeld(from, out BlockRange run); from = run.End)

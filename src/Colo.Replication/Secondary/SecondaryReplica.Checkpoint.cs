@@ -6,28 +6,34 @@ public sealed partial class SecondaryReplica
     /// <summary>The open epoch; 0 before the first start.</summary>
     public long Epoch => buffers?.Pair.Epoch ?? 0;
 
-    /// <summary>There is a last checkpoint to see and to fail over to; while it is being filled, the content from before.</summary>
+    /// <summary>
+    /// The buffers over the disk give the last checkpoint, or during a resync the content from before it. If false, nothing is copied
+    /// before a write.
+    /// </summary>
     public bool HoldsCheckpoint { get; private set; }
 
-    /// <summary>The content of the last checkpoint is kept while the primary writes: the old content of a block is saved before its first overwrite.
-    /// False: the volume only ever fails over to the latest write, so nothing is saved and the buffer stays empty. A resync keeps the older
-    /// content in both cases. A change takes effect with the next checkpoint or start.</summary>
+    /// <summary>
+    /// Whether the secondary preserves the last checkpoint by copy-before-write. If false, the buffers stay empty and only LatestWrite is
+    /// possible. A resync preserves the older content either way. A change applies at the next checkpoint or start.
+    /// </summary>
     public bool KeepsCheckpoint { get; set; }
 
     public CheckpointReport? LastCheckpoint { get; private set; }
 
-    /// <summary>What hidden and active disk take now.</summary>
+    /// <summary>Space allocated by the hidden and active disk.</summary>
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 
-    /// <summary>Drops both buffers at once: what the VM sees is now the secondary disk. Every forward called before belongs to the epoch
-    /// that this closes, every one called after to the next.</summary>
-    /// <exception cref="ReplicationException"><see cref="ReplicationFault.CheckpointFailed"/>: a write of the epoch was not applied, or
-    /// the buffers could not be emptied; the epoch stays open.</exception>
+    /// <summary>
+    /// Empties both buffers, so that the secondary VM sees the secondary disk. The checkpoint contains exactly the forwards made before
+    /// this call.
+    /// </summary>
+    /// <exception cref="ReplicationException"><see cref="ReplicationFault.CheckpointFailed"/> if a write of the epoch failed or the buffers
+    /// could not be emptied. The epoch stays open.</exception>
     public ValueTask<CheckpointReport> CheckpointAsync(Term term)
     {
         terms.Refuse(term);
 
-        // Before anything is awaited: what is called after this call must find the gate closed.
+        // Hold the gate before the first await, so that every later request waits.
         gate.Hold();
         return CheckpointHeldAsync(term);
     }
@@ -73,21 +79,21 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Closes the open epoch; its number.</summary>
+    /// <summary>Closes the open epoch and returns its number.</summary>
     private async ValueTask<long> SwapForCheckpointAsync()
     {
         await gate.DrainAsync();
         if (ForwardFailure is { } failure)
         {
             throw new ReplicationException(
-                ReplicationFault.CheckpointFailed, $"epoch {Epoch} cannot be closed: a write of it was not applied; {failure}", failure);
+                ReplicationFault.CheckpointFailed, $"epoch {Epoch} cannot be closed: one of its writes was not applied; {failure}", failure);
         }
 
         long closed = Epoch;
         LatchedError? before = errors.First;
         try
         {
-            // Before the swap, which gives the older content up.
+            // This must precede the swap, which drops the older content.
             await CompleteResyncAsync();
             await SwapAsync(await rotation.TakeAsync(), PhaseInSync);
         }
@@ -101,7 +107,7 @@ public sealed partial class SecondaryReplica
         return closed;
     }
 
-    /// <summary>From one pair of buffers to the next: one small commit, whatever the old pair holds.</summary>
+    /// <summary>Switches to new buffers. The cost does not depend on what the old ones hold.</summary>
     private async ValueTask SwapAsync(CheckpointBuffers fresh, EpochPhase phase)
     {
         gate.Hold();
@@ -125,8 +131,9 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>The buffer is at its limit, or others have filled its medium. The volume goes without a last checkpoint until the next one, which is
-    /// taken at once. It does not lose its secondary for that.</summary>
+    /// <summary>
+    /// Drops the last checkpoint if the buffer or its medium is full, and requests a new one. The secondary stays attached.
+    /// </summary>
     private async ValueTask<bool> TryDropCheckpointAsync()
     {
         await calls.WaitAsync(CancellationToken.None);

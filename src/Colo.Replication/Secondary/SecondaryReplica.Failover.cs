@@ -9,27 +9,29 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class SecondaryReplica
 {
-    /// <summary>Between two attempts to commit: doubles from the first to the last. Each attempt copies the whole buffer again, and a disk that was
-    /// full or disconnected is rarely back within less.</summary>
+    /// <summary>
+    /// The first pause between commit attempts. It doubles, because each attempt copies the whole buffer, and a full or disconnected disk
+    /// rarely recovers sooner.
+    /// </summary>
     private static readonly TimeSpan FirstCommitPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestCommitPause = TimeSpan.FromSeconds(30);
 
     private FailoverCommit? failoverCommit;
 
-    /// <summary>The promoted disk. Refuses with Shutdown until Stop(failover), then serves. Disposing it does nothing.</summary>
+    /// <summary>The guest's disk after Stop(failover). Earlier requests fail with Shutdown. Disposing it does nothing.</summary>
     public IBlockDevice PromotedDisk { get; }
 
-    /// <summary>The end of the background commit of a failover: true if the state is Done, false if the replica was closed before.</summary>
+    /// <summary>Completes when the commit of a failover ends. True if the state is Done, false if the replica was closed first.</summary>
     public Task<bool> CommitCompletion { get; private set; } = Task.FromResult(true);
 
-    /// <summary>Why it cannot be promoted to this recovery point now; null: it can.</summary>
+    /// <summary>Why the replica cannot be promoted to this recovery point now. Null if it can.</summary>
     public string? PromotionRefusal(RecoveryPoint recoveryPoint) => PromotionRefusal(recoveryPoint == RecoveryPoint.LastCheckpoint);
 
-    /// <summary>Failover: serves what <paramref name="recoveryPoint"/> says, at once. Otherwise: a last checkpoint, then done.</summary>
-    /// <exception cref="ReplicationException">the disk is being filled, or there is no last checkpoint.</exception>
+    /// <summary>Ends replication. With failover, the recovery point is served at once. Without, a final checkpoint is taken.</summary>
+    /// <exception cref="ReplicationException">A resync is running, or there is no last checkpoint.</exception>
     public async ValueTask StopAsync(Term term, bool failover, RecoveryPoint recoveryPoint)
     {
-        // From here on the old primary's forwards are refused, whatever becomes of the rest.
+        // From here on the old primary's forwards are rejected, even if the rest fails.
         await terms.AcceptAsync(term);
         gate.Hold();
         try
@@ -50,7 +52,9 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Before it is closed: a commit that is not over by then is left to the next process. Flushes that wait for it get Shutdown.</summary>
+    /// <summary>
+    /// Limits the commit's time before a shutdown. The next process repeats an unfinished commit. Waiting flushes get Shutdown.
+    /// </summary>
     public void EndCommit(TimeSpan after) => closing.CancelAfter(after);
 
     private async ValueTask StopHeldAsync(Term term, bool failover, RecoveryPoint recoveryPoint)
@@ -91,17 +95,16 @@ public sealed partial class SecondaryReplica
         Promote(next);
     }
 
-    /// <summary>Why this copy must not be promoted now: the disk holds parts of two moments, or the buffers keep no checkpoint. Null: it may.</summary>
-    /// <param name="fromBuffers">To what the buffers keep (LastCheckpoint), which a resync leaves as it was.</param>
+    /// <param name="fromBuffers">True for LastCheckpoint, whose content a resync does not change.</param>
     private string? PromotionRefusal(bool fromBuffers)
     {
         // Started for a resync, but no primary has written yet: the disk still holds what it held.
         bool isUntouched = awaitsAnnouncement && IsConsistent;
         return (isResyncTarget || IsPartlyResynced) && !isUntouched && !(fromBuffers && HoldsCheckpoint)
-            ? "the secondary disk is being filled: it must not be promoted"
-                + (HoldsCheckpoint ? "; LastCheckpoint gives back what it held before" : string.Empty)
+            ? "the secondary cannot be promoted while it is being resynced"
+                + (HoldsCheckpoint ? "; LastCheckpoint restores its content from before the resync" : string.Empty)
             : fromBuffers && !HoldsCheckpoint
-                ? "it holds no last checkpoint; LatestWrite is what its disk holds"
+                ? "it holds no last checkpoint; only LatestWrite is available"
             : null;
     }
 
@@ -114,8 +117,8 @@ public sealed partial class SecondaryReplica
         CommitCompletion = Task.Run(CommitAsync);
     }
 
-    /// <summary>Repeats a commit that failed until it succeeds. No second copy can be completed before, because that needs a flush of this disk.</summary>
-    /// <returns>False if the replica is closed before that. The record still says Committing, and the next process commits from the start.</returns>
+    /// <summary>Retries the commit until it succeeds. No resync can complete before, because it needs a flush of this disk.</summary>
+    /// <returns>False if the replica is closed first. The epoch record still says Committing, so the next process starts over.</returns>
     private async Task<bool> CommitAsync()
     {
         FailoverCommit commit = failoverCommit!;
@@ -134,8 +137,6 @@ public sealed partial class SecondaryReplica
         return false;
     }
 
-    /// <param name="commit">It has ended.</param>
-    /// <param name="copied">It has copied everything.</param>
     private async Task<bool> EndCommitAsync(FailoverCommit commit, bool copied)
     {
         await calls.WaitAsync(CancellationToken.None);
@@ -163,7 +164,7 @@ public sealed partial class SecondaryReplica
 
     private static TimeSpan Longer(TimeSpan pause) => pause + pause < LongestCommitPause ? pause + pause : LongestCommitPause;
 
-    /// <summary>With the gate held: the secondary disk alone is served from here on.</summary>
+    /// <summary>Switches to serving the secondary disk only. The caller holds the gate.</summary>
     private void Promote(ReplicationState next)
     {
         CheckpointBuffers? old = buffers;

@@ -11,16 +11,15 @@ public sealed partial class SecondaryReplica
 {
     private LatchedError? forwardFailure;
 
-    /// <summary>What a primary of <paramref name="term"/> writes to; make one for each connection or export. Refuses with Shutdown before
-    /// Start, once a higher term was seen, and once promoted. Disposing it ends that access, not the replica.</summary>
-    /// <exception cref="StaleTermException">this node has seen a higher term.</exception>
+    /// <summary>Opens the device that the primary of this term writes to. Open one per connection or export.</summary>
+    /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public ReplicationTarget OpenTarget(Term term)
     {
         terms.Refuse(term);
         return new(this, disk, term);
     }
 
-    /// <summary>The newest content: what the primary falls back to where its own disk fails.</summary>
+    /// <summary>Reads the latest content. The primary uses this if its own disk fails.</summary>
     internal ValueTask<BlockStatus> ReadAsync(ReplicationTarget target, long offsetBytes, Memory<byte> destination) =>
         Accepts(target) ? disk.ReadAsync(offsetBytes, destination) : new(BlockStatus.Shutdown);
 
@@ -81,7 +80,7 @@ public sealed partial class SecondaryReplica
     internal ValueTask<BlockStatus> GetExtentsAsync(ReplicationTarget target, BlockRange range, IList<BlockExtent> extents, int maxExtents) =>
         Accepts(target) ? disk.GetExtentsAsync(range, extents, maxExtents) : new(BlockStatus.Shutdown);
 
-    /// <summary>A first touch, a closed gate, or zeroes. Completes at once where all that it needs is at hand.</summary>
+    /// <summary>Handles a first write to a grain, a held gate, and write-zeroes. Completes synchronously if it can.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(
         ReplicationTarget target, bool entered, bool zeroes, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
@@ -103,7 +102,7 @@ public sealed partial class SecondaryReplica
             {
                 gate.Exit();
                 return ForwardFailed(
-                    ReplicationError.SecondaryDisk, BlockStatus.IoError, $"no write before the lineage is forgotten, which cannot be stored: {range}");
+                    ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store the metadata before a write at {range}");
             }
 
             CheckpointBuffers current = buffers!;
@@ -115,11 +114,10 @@ public sealed partial class SecondaryReplica
                     range);
             }
 
-            // The write does not happen.
             gate.Exit();
             if (isResyncTarget)
             {
-                // Being filled comes before being able to go back. A sector that cannot be read is repaired by the write that waits here.
+                // The resync matters more than the older content. If a sector was unreadable, this write repairs it.
                 if (await TryDropOlderContentAsync())
                 {
                     entered = false;
@@ -127,7 +125,7 @@ public sealed partial class SecondaryReplica
                 }
 
                 return ForwardFailed(
-                    ReplicationError.Backup, BlockStatus.NoSpace, $"the older content cannot be kept, nor given up: no room for {range}");
+                    ReplicationError.Backup, BlockStatus.NoSpace, $"no space for {range}, and the older content cannot be dropped");
             }
 
             if (copied is not (BlockStatus.NoSpace or BlockStatus.Overflow))
@@ -137,11 +135,11 @@ public sealed partial class SecondaryReplica
                 return copied;
             }
 
-            // A checkpoint would make room, but it comes after the writes that were sent before it, and so after this one.
+            // This write cannot wait for a checkpoint to free space, because the checkpoint waits for this write.
             if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryDropCheckpointAsync())
             {
                 return ForwardFailed(
-                    ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({current.AllocatedBytes} bytes): no room for {range}");
+                    ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({current.AllocatedBytes} bytes): no space for {range}");
             }
 
             entered = false;
@@ -172,7 +170,7 @@ public sealed partial class SecondaryReplica
         return status;
     }
 
-    /// <summary>The first forward of this epoch that was not applied: the epoch can no more be closed.</summary>
+    /// <summary>The first failed forward of this epoch. It makes the checkpoint fail.</summary>
     private LatchedError? ForwardFailure => Volatile.Read(ref forwardFailure);
 
     private void ForgetForwardFailure() => Volatile.Write(ref forwardFailure, null);
@@ -181,8 +179,8 @@ public sealed partial class SecondaryReplica
 }
 
 /// <summary>
-/// The secondary disk as one primary of one term writes to it: at once, after the old content of each grain was saved. Refuses with
-/// Shutdown before Start, once a higher term was seen, and once promoted. Disposing it ends this access, not the replica.
+/// The secondary disk as the primary of one term sees it. Requests fail with Shutdown before Start, after a higher term was seen, and after
+/// a promotion. Disposing the target does not close the replica.
 /// </summary>
 public sealed class ReplicationTarget : IBlockDevice
 {
@@ -203,13 +201,14 @@ public sealed class ReplicationTarget : IBlockDevice
 
     public DeviceCapabilities Capabilities => disk.Capabilities;
 
-    /// <summary>Why the last checkpoint of this target failed, for people; null where none did.</summary>
+    /// <summary>The error message of the last checkpoint, if it failed.</summary>
     public string? CheckpointFailure { get; private set; }
 
     internal bool IsClosed => isClosed;
 
-    /// <summary>The checkpoint in the order of this connection's requests (<see cref="IReplicationLink.CarriesCheckpoints"/>): every
-    /// write called before it belongs to the epoch that it closes.</summary>
+    /// <summary>
+    /// Takes a checkpoint that contains every write made before this call (<see cref="IReplicationLink.CarriesCheckpoints"/>).
+    /// </summary>
     public async ValueTask<BlockStatus> CheckpointAsync()
     {
         try
@@ -237,7 +236,7 @@ public sealed class ReplicationTarget : IBlockDevice
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         replica.GetExtentsAsync(this, range, extents, maxExtents);
 
-    /// <summary>As zeroes: a primary of ours never sends it, and any other must find both replicas equal all the same.</summary>
+    /// <summary>Writes zeroes, so that the content is defined. Only a foreign primary sends a discard.</summary>
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
     {
         BlockStatus refused = this.CheckDiscard(range.Offset, range.Length);

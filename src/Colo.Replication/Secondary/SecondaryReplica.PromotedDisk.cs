@@ -3,9 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The promoted disk: refuses with Shutdown until Stop(failover), serves from then on; while the buffer is committed from both, then from
-/// the secondary disk alone, without a seam. A flush, or a FUA write, that comes before the commit has ended is answered when it has.
-/// Disposing it does nothing.
+/// The guest's disk after a failover. It uses the buffers and the secondary disk during the commit, and only the disk afterwards. A flush
+/// or FUA write during the commit waits for its end.
 /// </summary>
 public sealed partial class SecondaryReplica
 {
@@ -136,7 +135,7 @@ public sealed partial class SecondaryReplica
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-        /// <summary>Outside the gate: the commit needs it to end.</summary>
+        /// <summary>Must be called outside the gate, which the commit drains before it ends.</summary>
         private static async ValueTask<BlockStatus> WhenDurableAsync(BlockStatus status, RequestFlags flags, FailoverCommit? commit) =>
             commit is null || status != BlockStatus.Ok || (flags & RequestFlags.ForceUnitAccess) == 0 ? status : await commit.Completion;
     }

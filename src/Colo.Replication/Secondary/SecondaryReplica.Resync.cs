@@ -13,17 +13,19 @@ public sealed partial class SecondaryReplica
 
     private bool awaitsAnnouncement;
 
-    /// <summary>The disk or the buffers were full since the last pair of buffers was taken: the next resync keeps no older content.</summary>
+    /// <summary>The disk or the buffers were full in this epoch, so the next resync keeps no older content.</summary>
     private bool ranOutOfSpace;
 
-    /// <summary>The secondary disk is being filled: its newest content is not to be promoted until the first checkpoint.</summary>
+    /// <summary>The disk is the target of a resync. Its latest content must not be promoted before the next checkpoint.</summary>
     public bool IsResyncing => isResyncTarget || IsPartlyResynced;
 
-    /// <summary>It is being filled, and what it held before can still be promoted (LastCheckpoint).</summary>
+    /// <summary>A resync is running, and the content from before it can still be promoted (LastCheckpoint).</summary>
     public bool HoldsOlder => isResyncTarget && HoldsCheckpoint;
 
-    /// <summary>A primary has connected, and it is the only one. What failed of an earlier one's copy was answered so, and this one copies it
-    /// anew; without this the copy could never be completed again.</summary>
+    /// <summary>
+    /// Called when a primary has connected and no other connection is left. Clears a failed write of an earlier resync, which the new
+    /// resync repeats. Otherwise no resync could complete again.
+    /// </summary>
     public void PrimaryConnected()
     {
         if (isResyncTarget)
@@ -32,11 +34,11 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>What this replica shows of its lineage to a primary; null where it keeps none.</summary>
     public LineageReport? ReportLineage() => lineage?.Report();
 
-    /// <summary>A primary says, before its first write, what this replica is or will be; durable when it returns.</summary>
-    /// <exception cref="ReplicationException">not started, of an older term, or the primary's state was rolled back.</exception>
+    /// <summary>Stores the announcement that a primary sends before its first write. It is durable on return.</summary>
+    /// <exception cref="ReplicationException">The replica is not started, the term is stale, or the primary's state was rolled
+    /// back.</exception>
     public async ValueTask AnnounceAsync(LineageAnnouncement announcement)
     {
         terms.Refuse(announcement.Term);
@@ -45,15 +47,15 @@ public sealed partial class SecondaryReplica
         {
             if (lineage is null || serving != Serving.Replicating || !terms.IsCurrent(announcement.Term))
             {
-                throw new ReplicationException(ReplicationFault.WrongState, "an announcement is for a started secondary of the same term");
+                throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
             }
 
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             if (isResyncTarget && (announcement.IsEqual || ranOutOfSpace))
             {
-                // An equal copy gets no resync that would end the filling; until the next checkpoint it has none to go back to. For a resync, the
-                // older content is given up.
+                // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
+                // resync runs without the older content.
                 await SwapAsync(await rotation.TakeAsync(), announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
             }
         }
@@ -63,16 +65,16 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>The disk is of one known moment: worth keeping while it is filled anew.</summary>
+    /// <summary>The disk holds one known generation, which is worth keeping during a resync.</summary>
     private bool IsConsistent => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };
 
-    /// <summary>The disk holds parts of two moments.</summary>
+    /// <summary>The disk holds parts of two generations.</summary>
     private bool IsPartlyResynced => lineage?.Record is { Target.IsNone: false };
 
-    /// <summary>A primary is to come: it must say what its writes make of this disk.</summary>
+    /// <summary>The next primary must announce a generation before it writes.</summary>
     private void ExpectAnnouncement() => awaitsAnnouncement = lineage is not null;
 
-    /// <summary>False where it cannot be stored: the write must not happen.</summary>
+    /// <summary>Called at the first unannounced write. If it returns false, the write must not happen.</summary>
     private async ValueTask<bool> TryForgetLineageAsync()
     {
         try
@@ -87,7 +89,9 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>No room for the older content: from here on there is none, durably, before anything more is overwritten.</summary>
+    /// <summary>
+    /// Drops the content from before the resync if it cannot be saved. That is recorded before anything more is overwritten.
+    /// </summary>
     private async ValueTask<bool> TryDropOlderContentAsync()
     {
         await calls.WaitAsync(CancellationToken.None);
@@ -105,7 +109,7 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>The end of a resync, where one ran: its content is durable on this disk, and is called by its new name.</summary>
+    /// <summary>Flushes the disk and adopts the target generation, if a resync was running.</summary>
     private async ValueTask CompleteResyncAsync()
     {
         if (!IsPartlyResynced)
@@ -116,7 +120,7 @@ public sealed partial class SecondaryReplica
         BlockStatus flushed = await disk.FlushAsync();
         if (flushed != BlockStatus.Ok)
         {
-            throw new ReplicationException(ReplicationFault.Failed, $"the filled disk cannot be flushed: {flushed}");
+            throw new ReplicationException(ReplicationFault.Failed, $"the disk cannot be flushed after the resync: {flushed}");
         }
 
         try
@@ -125,7 +129,7 @@ public sealed partial class SecondaryReplica
         }
         catch (IOException e)
         {
-            throw new ReplicationException(ReplicationFault.Failed, $"the lineage cannot be stored: {e.Message}", inner: e);
+            throw new ReplicationException(ReplicationFault.Failed, $"the replica's metadata cannot be stored: {e.Message}", inner: e);
         }
     }
 }

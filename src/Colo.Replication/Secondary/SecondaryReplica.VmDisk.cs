@@ -3,17 +3,17 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// The secondary VM's disk. A request sees one epoch, whole: a checkpoint waits for it, and it for a checkpoint. Refuses with Shutdown while
-/// there is no view: before Start, while the disk is being filled, after a promotion. Disposing it does nothing.
+/// The secondary VM's disk. Requests and checkpoints wait for each other, so a request sees a single epoch. Requests fail with Shutdown
+/// while the replica holds no checkpoint, such as before Start or after a promotion.
 /// </summary>
 public sealed partial class SecondaryReplica
 {
-    /// <summary>What the secondary VM sees: active over hidden over secondary disk. Refuses with Shutdown while there is no such view.</summary>
+    /// <summary>Active over hidden over secondary disk. Disposing it does nothing.</summary>
     public IBlockDevice SecondaryVmDisk { get; }
 
     private bool HasSpace(CheckpointBuffers current, long bytes) => current.AllocatedBytes + bytes <= policy.LimitBytes;
 
-    /// <summary>A write of the secondary VM waits at the limit. True if a checkpoint has made room.</summary>
+    /// <summary>Waits at the buffer limit. Returns true if a checkpoint has freed space.</summary>
     private async ValueTask<bool> WaitForSpaceAsync(CheckpointBuffers full)
     {
         if (DetachesWhenFull)
@@ -112,7 +112,7 @@ public sealed partial class SecondaryReplica
                 replica.gate.Exit();
                 if (!await replica.WaitForSpaceAsync(buffers))
                 {
-                    replica.errors.Report(ReplicationError.ActiveDisk, BlockStatus.NoSpace, $"the buffer is full: no room for {range} in the active disk");
+                    replica.errors.Report(ReplicationError.ActiveDisk, BlockStatus.NoSpace, $"the buffer is full: no space for {range} in the active disk");
                     return BlockStatus.NoSpace;
                 }
             }

@@ -54,41 +54,34 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         PromotedDisk = new PromotedDevice(this);
     }
 
-    /// <summary>What the secondary side gives to whom.</summary>
     private enum Serving
     {
-        /// <summary>Nothing yet, or no more.</summary>
+        /// <summary>The replica is not started, or is closed.</summary>
         Nothing,
 
-        /// <summary>The primary's forwards and the secondary VM.</summary>
+        /// <summary>Serves the primary's forwards and the secondary VM.</summary>
         Replicating,
 
-        /// <summary>Promoted: the guest, from the buffers and the disk.</summary>
+        /// <summary>Serves the guest from the buffers and the disk.</summary>
         Committing,
 
-        /// <summary>Promoted: the guest, from the disk.</summary>
+        /// <summary>Serves the guest from the disk.</summary>
         Promoted,
     }
 
-    /// <summary>The highest term seen.</summary>
     public Term Term => terms.Seen;
 
     public ReplicationState State => (ReplicationState)Volatile.Read(ref state);
 
-    /// <summary>For a status: of whatever term, also of one that is over.</summary>
+    /// <summary>The latched error for status reports, without a check of the term.</summary>
     public LatchedError? FirstError => errors.First;
 
-    /// <summary>Opens the secondary with the buffers that a previous process left. If it was being promoted, the commit starts again.</summary>
-    /// <param name="options">Which volume.</param>
-    /// <param name="secondaryDisk">Not owned: the caller disposes it afterwards.</param>
-    /// <param name="epochs">Of this replica; its pairs are disposed with the replica, their files stay.</param>
-    /// <param name="terms">Of this node and volume.</param>
-    /// <param name="term">Under which this node is secondary.</param>
-    /// <param name="time">Of all timeouts.</param>
-    /// <param name="observer">Told what happens.</param>
-    /// <param name="lineage">Of this replica, not owned; null: it keeps none, and is always filled by a full copy.</param>
-    /// <exception cref="StaleTermException">this node has seen a higher term.</exception>
-    /// <exception cref="ReplicationException">the buffers that a failover needs are gone.</exception>
+    /// <summary>Opens the secondary with the buffers that a previous process left. An interrupted failover commit restarts.</summary>
+    /// <param name="secondaryDisk">The caller disposes it after the replica.</param>
+    /// <param name="epochs">The replica closes the overlays when it is disposed. Their files stay.</param>
+    /// <param name="lineage">Not owned. Without it, every resync is a full copy.</param>
+    /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
+    /// <exception cref="ReplicationException">The buffers of an interrupted failover are gone.</exception>
     public static async ValueTask<SecondaryReplica> OpenAsync(
         SecondaryReplicaOptions options,
         IBlockDevice secondaryDisk,
@@ -106,10 +99,10 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         return replica;
     }
 
-    /// <summary>Empties both buffers and begins copy-before-write.</summary>
-    /// <param name="term">Of the primary to come.</param>
-    /// <param name="filling">A resync follows. What the disk holds now is kept in the buffers until the first checkpoint, where it is
-    /// known to be of one moment and there is room for it; otherwise nothing is copied before write, and there is no view.</param>
+    /// <summary>Empties both buffers and starts copy-before-write.</summary>
+    /// <param name="term">The term of the primary that will connect.</param>
+    /// <param name="filling">A resync follows. If the disk is consistent and there is space, the buffers preserve its content until the
+    /// first checkpoint.</param>
     public async ValueTask StartAsync(Term term, bool filling)
     {
         await terms.AcceptAsync(term);
@@ -174,7 +167,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Replicating or EpochPhase.Viewless:
-                // The buffers died with the machine, the disk did not: it still holds every write that was flushed.
+                // The buffers were lost with the machine. The disk still holds every flushed write.
                 await SwapAsync(await rotation.TakeAsync(), EpochPhase.Viewless);
                 Enter(ReplicationState.Running);
                 break;
@@ -199,7 +192,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         {
             throw new ReplicationException(
                 ReplicationFault.WrongState,
-                $"this replica ended its replication under {endedUnder}: under {term} it has to be prepared in its new role");
+                $"this replica ended its replication under {endedUnder}; prepare it in its new role for {term}");
         }
     }
 

@@ -11,15 +11,14 @@ public sealed record SecondaryReplicaOptions
     public bool KeepsCheckpoint { get; init; } = true;
 }
 
-/// <summary>How large the hidden and active disk may grow together, and what happens then: never an unbounded file, never a wrong byte.</summary>
+/// <summary>The size limit of the hidden and active disk together, and what happens when it is reached.</summary>
 public sealed record BufferPolicy
 {
     public const long MinimumLimitBytes = 1 << 20;
 
-    /// <param name="limitBytes">1 MiB or more: less cannot hold the writes in flight.</param>
-    /// <param name="onFull">What to do at the limit.</param>
-    /// <param name="highWaterBytes">Where a checkpoint is asked for; 0: three quarters of the limit.</param>
-    /// <param name="patience">How long writes of the secondary VM wait at the limit for a checkpoint; default 5 s.</param>
+    /// <param name="limitBytes">At least 1 MiB, to hold the writes in flight.</param>
+    /// <param name="highWaterBytes">The size at which a checkpoint is requested. 0 means three quarters of the limit.</param>
+    /// <param name="fullTimeout">How long a write of the secondary VM waits at the limit for a checkpoint. The default is 5 s.</param>
     public BufferPolicy(long limitBytes, BufferFullPolicy onFull, long highWaterBytes = 0, TimeSpan? fullTimeout = null)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(limitBytes, MinimumLimitBytes);

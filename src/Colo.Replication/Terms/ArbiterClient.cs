@@ -4,10 +4,9 @@ namespace Colo.Replication;
 
 internal enum RecordOutcome
 {
-    /// <summary>The record says now what was wanted.</summary>
     Recorded,
 
-    /// <summary>Another node, or a newer term, has the volume: this one must stop serving.</summary>
+    /// <summary>The record names another primary or a newer term. This primary must stop serving.</summary>
     Superseded,
 
     /// <summary>The record names another secondary, or none. Only the control plane names one.</summary>
@@ -15,13 +14,13 @@ internal enum RecordOutcome
 }
 
 /// <summary>
-/// A primary's dealings with the arbiter, one at a time: reads and changes the volume's record under its term, for as long as the
-/// arbiter does not answer, and learns from conflicts who else changed it.
+/// Reads and updates the volume record for a primary, one call at a time. It retries until the arbiter answers, and takes the current
+/// record from a conflict.
 /// </summary>
 internal sealed class ArbiterClient(
     PrimaryReplicaOptions options, IArbiter arbiter, TimeProvider time, IReplicationObserver observer, ReplicaLineage? lineage = null)
 {
-    /// <summary>Between two looks whether a change may be recorded yet. Usually that takes milliseconds.</summary>
+    /// <summary>Pause between checks whether a change is allowed yet. The wait usually takes milliseconds.</summary>
     private static readonly TimeSpan FirstPollPause = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan LongestPollPause = TimeSpan.FromSeconds(1);
 
@@ -30,17 +29,20 @@ internal sealed class ArbiterClient(
     private bool uncertain;
     private volatile bool holdsOlderCopy;
 
-    /// <summary>The record names this node, but a copy that this one is not: it never had the content that was last in sync on both nodes. So it does not serve,
-    /// and the control plane makes the other copy primary.</summary>
+    /// <summary>
+    /// The record names this node, but this copy never had the generation that was last in sync. It does not serve, and the control plane
+    /// promotes the other copy.
+    /// </summary>
     public bool HoldsOlderCopy => holdsOlderCopy;
 
     public VolumeRecord? Current => Volatile.Read(ref current);
 
-    /// <summary>For people: who is primary by the record, and under which term.</summary>
     public string Primary => Current is { } record ? $"{record.Primary} as primary of term {record.Term}" : "no primary";
 
-    /// <summary>Asks until the arbiter answers. Before the first primary of a volume serves, it records that a guest may have written. Its disk
-    /// exists by then, so from here on a missing disk is a loss and not a beginning.</summary>
+    /// <summary>
+    /// Checks that this node is the primary, and retries until the arbiter answers. The first primary of a volume also sets
+    /// <see cref="VolumeRecord.Initialized"/>. From then on, a missing disk means data loss and not a new volume.
+    /// </summary>
     public async Task<RecordOutcome> ConfirmAsync(CancellationToken token)
     {
         await mutex.WaitAsync(token);
@@ -87,7 +89,7 @@ internal sealed class ArbiterClient(
         }
     }
 
-    /// <summary>Reads the record once. Superseded only if the arbiter has answered so.</summary>
+    /// <summary>Reads the record once. No answer counts as Recorded.</summary>
     public async Task<RecordOutcome> PollAsync(CancellationToken token)
     {
         await mutex.WaitAsync(token);
@@ -107,26 +109,25 @@ internal sealed class ArbiterClient(
         }
     }
 
-    /// <summary>Records Stale where the record says, or may say, that the secondary can be promoted.</summary>
-    /// <param name="may">Asked before each attempt. While it says no, the record stays as it is.</param>
-    /// <param name="token">Gives up.</param>
+    /// <summary>
+    /// Records Stale if the record says InSync, or may say so after an unanswered update. The update waits until
+    /// <paramref name="isAllowed"/> returns true.
+    /// </summary>
     public Task<RecordOutcome> SetStaleAsync(Func<bool> isAllowed, CancellationToken token) =>
         ChangeAsync(null, record => record.SecondaryState == SecondaryState.InSync || uncertain, MakeStale, token, isAllowed);
 
-    /// <summary>Changes nothing: only tells whether the record names this secondary.</summary>
+    /// <summary>Checks that the record names this secondary.</summary>
     public Task<RecordOutcome> CheckSecondaryAsync(string secondary, CancellationToken token) =>
         ChangeAsync(secondary, _ => false, record => record, token);
 
-    /// <summary>Before the first byte of a copy.</summary>
+    /// <summary>Must complete before a resync copies its first byte.</summary>
     public Task<RecordOutcome> SetSyncingAsync(string secondary, CancellationToken token) => ChangeAsync(
         secondary,
         record => uncertain || record.SecondaryState != SecondaryState.Syncing,
         record => record with { SecondaryState = SecondaryState.Syncing },
         token);
 
-    /// <param name="secondary">Whom the record must name.</param>
-    /// <param name="content">What both copies have, see <see cref="VolumeRecord.Content"/>.</param>
-    /// <param name="token">Gives up.</param>
+    /// <summary>Records InSync and the generation that both copies have (<see cref="VolumeRecord.Content"/>).</summary>
     public Task<RecordOutcome> SetInSyncAsync(string secondary, string content, CancellationToken token) => ChangeAsync(
         secondary,
         record => uncertain || record.SecondaryState != SecondaryState.InSync || record.Content != content,
@@ -136,7 +137,7 @@ internal sealed class ArbiterClient(
     private static VolumeRecord MakeStale(VolumeRecord record) =>
         record.Secondary.Length == 0 ? record : record with { SecondaryState = SecondaryState.Stale };
 
-    /// <param name="secondary">Whom the record must name; null: anyone.</param>
+    /// <param name="secondary">The node that the record must name as secondary. Null accepts any.</param>
     private async Task<RecordOutcome> ChangeAsync(
         string? secondary, Func<VolumeRecord, bool> isNeeded, Func<VolumeRecord, VolumeRecord> change, CancellationToken token, Func<bool>? isAllowed = null)
     {
@@ -187,7 +188,7 @@ internal sealed class ArbiterClient(
                     continue;
                 }
 
-                // An update without an answer may have happened all the same: until a later one is answered we do not know what it says.
+                // An unanswered update may still have been applied. The record is unknown until a later update is answered.
                 uncertain = true;
                 ArbiterAnswer answer = await UpdateAsync(known, change(known), token);
                 if (answer.Outcome == ArbiterOutcome.Unavailable || answer.Record is null)
@@ -231,7 +232,7 @@ internal sealed class ArbiterClient(
         }
     }
 
-    /// <summary>An arbiter that throws has not answered: holding on is the safe way.</summary>
+    /// <summary>An exception counts as no answer, because waiting is always safe.</summary>
     private async ValueTask<ArbiterAnswer> UpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         try

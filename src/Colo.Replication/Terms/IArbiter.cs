@@ -7,10 +7,10 @@ public enum ArbiterOutcome
     /// <summary>The update is recorded; <see cref="ArbiterAnswer.Record"/> is the record with its new revision.</summary>
     Updated,
 
-    /// <summary>Somebody changed the record before; <see cref="ArbiterAnswer.Record"/> is what it is now.</summary>
+    /// <summary>Another writer changed the record first. <see cref="ArbiterAnswer.Record"/> is the current one.</summary>
     Conflict,
 
-    /// <summary>No answer. The update may or may not have been recorded: read, or try again and learn it from the conflict.</summary>
+    /// <summary>No answer. The update may have been applied. A read or a retry shows whether it was.</summary>
     Unavailable,
 }
 
@@ -24,16 +24,15 @@ public readonly record struct ArbiterAnswer(ArbiterOutcome Outcome, VolumeRecord
 }
 
 /// <summary>
-/// Where the truth about volumes is kept, and the only judge of who may write: Kubernetes, a file, a simulation. It decides by
-/// compare-and-swap alone; no clock takes part.
+/// Stores the volume record, which decides who may write. Kubernetes, a file or the simulator backs it. It relies on compare-and-swap only,
+/// never on clocks.
 /// </summary>
-/// <remarks>Implementations answer <see cref="ArbiterOutcome.Unavailable"/> rather than throw, whatever the way to the truth does.</remarks>
+/// <remarks>Implementations return <see cref="ArbiterOutcome.Unavailable"/> instead of throwing.</remarks>
 public interface IArbiter
 {
-    /// <summary>The record as it is now (linearizable: never an older one than an update already answered); null where there is no
-    /// answer.</summary>
+    /// <summary>A linearizable read: the record is never older than a completed update. Null if there is no answer.</summary>
     ValueTask<VolumeRecord?> ReadAsync(VolumeUid volume, CancellationToken token);
 
-    /// <summary>Replaces <paramref name="expected"/> (its revision counts) by <paramref name="next"/>.</summary>
+    /// <summary>Replaces the record if it still has the revision of <paramref name="expected"/>.</summary>
     ValueTask<ArbiterAnswer> TryUpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token);
 }

@@ -1,11 +1,11 @@
 namespace Colo.Replication;
 
-/// <summary>Where a node keeps the highest term it has seen of one volume, so that a restart (also from an old disk) does not forget it.</summary>
+/// <summary>Stores the highest term that a node has seen for a volume. The term survives a restart, also one with an old disk.</summary>
 public interface ITermStore
 {
-    /// <summary><see cref="Term.None"/> where none was stored.</summary>
+    /// <summary>Returns <see cref="Term.None"/> if no term is stored.</summary>
     ValueTask<Term> ReadAsync();
 
-    /// <summary>Durable when it returns (fsync); throws where that fails: the term is then not acted upon.</summary>
+    /// <summary>The term is durable (fsync) on return. If this throws, the replica does not act under the term.</summary>
     ValueTask WriteAsync(Term term);
 }

@@ -1,18 +1,14 @@
 namespace Colo.Replication;
 
-/// <summary>
-/// One reign over a volume: rises with each change of primary and never falls. The default value (0) precedes every real term.
-/// </summary>
+/// <summary>A number that rises with each change of primary, as in Raft. The default value, 0, precedes every real term.</summary>
 public readonly record struct Term : IComparable<Term>
 {
-    /// <param name="value">1 or more.</param>
     public Term(long value)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(value, 1);
         Value = value;
     }
 
-    /// <summary>What a node knows before it has seen any term.</summary>
     public static Term None => default;
 
     public long Value { get; }

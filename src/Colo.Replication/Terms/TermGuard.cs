@@ -1,8 +1,8 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// The highest term this node has seen of a volume. Every call passes here first: a lower term is refused, a higher one is stored
-/// durably before anything is done under it.
+/// Tracks the highest term that this node has seen for a volume. Every call is checked here first. A lower term is rejected. A higher term
+/// is stored durably before the call proceeds.
 /// </summary>
 internal sealed class TermGuard
 {
@@ -18,13 +18,14 @@ internal sealed class TermGuard
 
     public Term Seen => Volatile.Read(ref seen) is var value and > 0 ? new Term(value) : Term.None;
 
-    /// <summary>For the I/O path: no higher term was seen, not even one whose call is still under way.</summary>
+    /// <summary>
+    /// The lock-free check for the I/O path. False as soon as a higher term is accepted, even if its call is still running.
+    /// </summary>
     public bool IsCurrent(Term term) => Volatile.Read(ref seen) == term.Value;
 
     public static async ValueTask<TermGuard> OpenAsync(ITermStore store) => new(store, await store.ReadAsync());
 
     /// <summary>True where the term is new to this node.</summary>
-    /// <exception cref="StaleTermException">it is lower than the highest seen.</exception>
     public async ValueTask<bool> AcceptAsync(Term term)
     {
         RefuseDefault(term);

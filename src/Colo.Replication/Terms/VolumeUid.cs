@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>The identity of a volume over its whole life: 1-63 of [a-z0-9-], because it names files, sockets and exports.</summary>
+/// <summary>The UID of a volume. It is validated, because it becomes part of the names of files, sockets and exports.</summary>
 public readonly record struct VolumeUid
 {
     private readonly string? value;
