@@ -25,7 +25,7 @@ internal sealed class TermGuard
 
     public static async ValueTask<TermGuard> OpenAsync(ITermStore store) => new(store, await store.ReadAsync());
 
-    /// <summary>True where the term is new to this node.</summary>
+    /// <returns>True if the term is new to this node.</returns>
     public async ValueTask<bool> AcceptAsync(Term term)
     {
         RefuseDefault(term);
@@ -48,7 +48,7 @@ internal sealed class TermGuard
         }
     }
 
-    /// <exception cref="StaleTermException">it is lower than the highest seen.</exception>
+    /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public void Refuse(Term term)
     {
         RefuseDefault(term);

@@ -33,7 +33,7 @@ public sealed class ActivityLogTests
                 }
             }
 
-            // An extent becomes cold at the second look after its last write.
+            // An extent is evicted in the second pass after its last write.
             async Task CoolAsync()
             {
                 for (int time = 0; time < 3; time++)

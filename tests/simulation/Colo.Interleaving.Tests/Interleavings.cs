@@ -41,7 +41,7 @@ internal sealed class Interleavings
         return runs;
     }
 
-    /// <summary>Another thread may go on here.</summary>
+    /// <summary>A preemption point.</summary>
     public static void Point() => Wait(null);
 
     /// <summary>Other threads go on until the condition is true.</summary>
@@ -72,7 +72,7 @@ internal sealed class Interleavings
         ended.Wait();
         if (failure is not null)
         {
-            // The other threads of this run stay where they are: nothing can make them end in order.
+            // The other threads of this run stay blocked, because they cannot be stopped cleanly.
             throw new InterleavingException($"{failure.Message}\nin this order of threads: {string.Join(' ', steps)}", failure);
         }
     }
@@ -93,7 +93,7 @@ internal sealed class Interleavings
         return false;
     }
 
-    /// <summary>Called by the running thread: decides who goes on.</summary>
+    /// <summary>The running thread calls this to choose the next one.</summary>
     private void Switch(LogicalThread from)
     {
         List<LogicalThread> ready = [.. threads.Where(thread => thread.IsReady)];

@@ -79,7 +79,7 @@ public sealed class RequestGateTests
         }
     }
 
-    /// <summary>The gate as it was: after its decrement, <see cref="Exit"/> completed whatever drain it found.</summary>
+    /// <summary>A gate with a known race. After its decrement, <see cref="Exit"/> completes whichever drain it finds.</summary>
     private sealed class FormerGate
     {
         private const long HeldBit = 1L << 40;

@@ -8,13 +8,15 @@ using static Colo.Replication.Tests.Kit.Pair;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>The log on a disk of more extents than it holds: what it lets go of is durable on both sides, or in the map.</summary>
+/// <summary>
+/// The disk has more extents than the log holds. An evicted extent must be durable on both sides, or marked in the dirty map.
+/// </summary>
 public sealed class ActivityLogTests
 {
     private const long LengthBytes = 2L * ActivityLog.Capacity * ActivityLog.ExtentBytes;
 
     [Fact]
-    public async Task An_extent_leaves_the_log_only_after_both_disks_were_flushed_behind_its_last_write()
+    public async Task An_extent_leaves_the_log_only_after_both_disks_were_flushed_after_its_last_write()
     {
         await using Bench bench = await Bench.StartAsync();
         List<int> seen = [];
@@ -57,7 +59,7 @@ public sealed class ActivityLogTests
     }
 
     [Fact]
-    public async Task Alone_an_extent_leaves_the_log_only_after_its_marks_are_durable()
+    public async Task While_degraded_an_extent_leaves_the_log_only_after_its_marks_are_durable()
     {
         await using Bench bench = await Bench.StartAsync();
         await bench.Primary.DetachSecondaryAsync(One);
@@ -66,7 +68,7 @@ public sealed class ActivityLogTests
             (await bench.Primary.WriteAsync((long)extent * ActivityLog.ExtentBytes, new byte[4096])).ShouldBe(BlockStatus.Ok);
         }
 
-        // The machine goes down: what the log no longer has, the map that was synced has.
+        // After a power loss, the synced map must cover every evicted extent.
         ReplicaLineage after = await ReplicaLineage.OpenAsync(bench.Store.AfterPowerLoss(), LengthBytes, "another life");
         DirtyBitmap dirty = after.Report().Dirty.ShouldNotBeNull();
         for (int extent = 0; extent < 2 * ActivityLog.Capacity; extent++)
@@ -116,12 +118,12 @@ public sealed class ActivityLogTests
                 bench.Time.Advance(TimeSpan.FromMilliseconds(10));
                 return detached.IsCompleted;
             },
-            "the primary goes on alone");
+            "the primary degrades");
         (await bench.Store.ReadAsync()).AtRisk.ShouldBe([40]);
     }
 
     [Fact]
-    public async Task Zeroes_over_more_extents_than_the_log_holds_go_in_pieces()
+    public async Task Zeroes_over_more_extents_than_the_log_holds_are_split()
     {
         await using Bench bench = await Bench.StartAsync();
         (await bench.Primary.WriteZeroesAsync(new(0, LengthBytes))).ShouldBe(BlockStatus.Ok);
@@ -159,7 +161,7 @@ public sealed class ActivityLogTests
         public ValueTask DisposeAsync() => Primary.DisposeAsync();
     }
 
-    /// <summary>Holds nothing but which extents were written to since the last flush.</summary>
+    /// <summary>Records only which extents were written since the last flush.</summary>
     private sealed class VastDisk : IBlockDevice
     {
         private readonly ConcurrentDictionary<int, bool> unflushed = [];

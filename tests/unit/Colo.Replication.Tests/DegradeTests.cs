@@ -22,7 +22,7 @@ public sealed class DegradeTests
         Task<BlockStatus> later = pair.Primary.WriteAsync(8192, Data).AsTask();
         Task<BlockStatus> flush = pair.Primary.FlushAsync().AsTask();
 
-        // Reads go on, also of what is held.
+        // Reads continue, also of the range whose write is held.
         await pair.Primary.ShouldHoldAsync(0, 4096, 0x22);
         await pair.Primary.ShouldHoldAsync(16384, 4096, 0);
         first.IsCompleted.ShouldBeFalse();
@@ -39,7 +39,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task A_forward_is_sent_while_the_write_to_the_own_disk_hangs()
+    public async Task A_forward_is_sent_while_the_write_to_the_local_disk_hangs()
     {
         await using Pair pair = await RunningAsync();
         using ManualResetEventSlim disk = new();
@@ -61,7 +61,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task While_the_own_disk_does_not_answer_the_secondary_stays_in_sync_and_should_take_over()
+    public async Task While_the_local_disk_does_not_answer_the_secondary_stays_in_sync_and_should_take_over()
     {
         await using Pair pair = await RunningAsync();
         pair.Time.Advance(TimeSpan.FromSeconds(1));
@@ -81,7 +81,7 @@ public sealed class DegradeTests
             disk.SetResult();
         }
 
-        await pair.PassTimeUntil(() => write.IsCompleted && pair.Primary.FailoverReason is null, "the disk answers, so the primary goes on alone");
+        await pair.PassTimeUntil(() => write.IsCompleted && pair.Primary.FailoverReason is null, "the disk answers, so the primary degrades");
         (await write).ShouldBe(BlockStatus.Ok);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
@@ -129,7 +129,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task An_update_whose_answer_was_lost_is_found_out_by_the_next_try()
+    public async Task A_retry_detects_an_update_whose_answer_was_lost()
     {
         await using Pair pair = await RunningAsync();
         pair.Arbiter.LosesAnswers = true;
@@ -187,7 +187,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task A_primary_without_a_secondary_goes_on_while_the_arbiter_is_silent_and_keeps_asking()
+    public async Task A_primary_without_a_secondary_continues_while_the_arbiter_is_unreachable_and_keeps_polling()
     {
         await using Pair pair = await RunningAsync();
         await pair.Primary.DetachSecondaryAsync(One);
@@ -213,7 +213,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task A_hung_secondary_is_given_up_after_the_forward_timeout()
+    public async Task A_hung_secondary_is_detached_after_the_forward_timeout()
     {
         await using Pair pair = await RunningAsync();
         pair.Link.Gate = (op, _) => op == "write" ? new TaskCompletionSource().Task : Task.CompletedTask;
@@ -224,7 +224,7 @@ public sealed class DegradeTests
         (await write).ShouldBe(BlockStatus.Ok);
         LatchedError error = pair.Primary.GetError(One).ShouldNotBeNull();
         error.Number.ShouldBe(ReplicationError.Forward);
-        error.Message.ShouldContain("unanswered");
+        error.Message.ShouldContain("has not answered a request");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
 
@@ -254,7 +254,7 @@ public sealed class DegradeTests
     {
         await using Pair pair = await RunningAsync();
         pair.Link.Break("connection reset");
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
         pair.Primary.GetError(One)!.Message.ShouldContain("connection reset");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
@@ -273,7 +273,7 @@ public sealed class DegradeTests
     }
 
     [Fact]
-    public async Task A_flush_answers_only_after_both_disks_and_fails_over_to_going_alone()
+    public async Task A_flush_waits_for_both_disks_and_degrades_if_the_secondary_fails()
     {
         await using Pair pair = await RunningAsync();
         (await pair.Primary.FlushAsync()).ShouldBe(BlockStatus.Ok);

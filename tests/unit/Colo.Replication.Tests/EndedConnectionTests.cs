@@ -53,7 +53,7 @@ public sealed class EndedConnectionTests
         (await begun).ShouldBe(BlockStatus.Shutdown);
         pair.A.Disk.Content.ShouldHold(0, 4096, 0x11);
         pair.Arbiter.IsSilent = false;
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(4096);
         pair.ShouldBeEqual();
     }
@@ -72,7 +72,7 @@ public sealed class EndedConnectionTests
         await Eventually.TrueAsync(() => pair.A.Primary.ServeState == ServeState.Suspended, "suspended");
         former.End();
 
-        // The disk still works on it, so its connection has not ended yet for those who wait for that.
+        // The disk is still writing, so the request must not complete yet.
         begun.IsCompleted.ShouldBeFalse();
         slow.SetResult();
         (await begun).ShouldBe(BlockStatus.Shutdown);

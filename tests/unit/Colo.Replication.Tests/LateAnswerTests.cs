@@ -6,14 +6,14 @@ using static Colo.Replication.Tests.Kit.Pair;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>A primary that slept, or whose network did, and wakes with the answer to what it sent before.</summary>
+/// <summary>The answer to a forward arrives late, because the primary was frozen or the network stalled.</summary>
 public sealed class LateAnswerTests
 {
     private static readonly TimeSpan Slept = TimeSpan.FromSeconds(5);
     private static readonly byte[] Data = [.. Enumerable.Repeat((byte)0x22, 4096)];
 
     [Fact]
-    public async Task After_a_takeover_it_is_not_acknowledged()
+    public async Task A_late_answer_is_not_acknowledged_after_a_failover()
     {
         await using Pair pair = await RunningAsync();
         TaskCompletionSource answer = new();
@@ -29,7 +29,7 @@ public sealed class LateAnswerTests
     }
 
     [Fact]
-    public async Task After_a_takeover_it_is_not_acknowledged_where_the_arbiter_is_silent_either()
+    public async Task A_late_answer_is_not_acknowledged_after_a_failover_even_if_the_arbiter_is_unreachable()
     {
         await using Pair pair = await RunningAsync();
         TaskCompletionSource answer = new();
@@ -48,7 +48,7 @@ public sealed class LateAnswerTests
     }
 
     [Fact]
-    public async Task Without_the_arbiter_the_word_of_the_secondary_is_enough()
+    public async Task The_secondary_can_confirm_the_term_without_the_arbiter()
     {
         await using Pair pair = await RunningAsync();
         pair.Arbiter.IsSilent = true;
@@ -63,7 +63,7 @@ public sealed class LateAnswerTests
     }
 
     [Fact]
-    public async Task Behind_a_slow_link_the_word_of_the_arbiter_is_enough()
+    public async Task The_arbiter_can_confirm_the_term_if_the_link_is_slow()
     {
         await using Pair pair = await RunningAsync();
         TaskCompletionSource answer = new();
@@ -79,7 +79,7 @@ public sealed class LateAnswerTests
     }
 
     [Fact]
-    public async Task A_secondary_that_does_not_answer_the_question_is_given_up()
+    public async Task A_secondary_that_does_not_answer_the_probe_is_detached()
     {
         await using Pair pair = await RunningAsync();
         pair.Arbiter.IsSilent = true;
@@ -98,7 +98,7 @@ public sealed class LateAnswerTests
     }
 
     [Fact]
-    public async Task An_answer_in_time_asks_nobody()
+    public async Task A_timely_answer_needs_no_probe()
     {
         await using Pair pair = await RunningAsync();
         int asked = pair.Link.Log.Count(op => op == "read");
@@ -108,7 +108,7 @@ public sealed class LateAnswerTests
         pair.Link.Log.Count(op => op == "read").ShouldBe(asked);
     }
 
-    /// <summary>The secondary has the write and answers; the answer arrives when <paramref name="answer"/> says so, long after.</summary>
+    /// <summary>The secondary applies the write. Its answer is delayed until <paramref name="answer"/> completes.</summary>
     private static async Task<Task<BlockStatus>> SleepWithAWriteAsync(Pair pair, TaskCompletionSource answer)
     {
         TaskCompletionSource sent = new();

@@ -8,7 +8,7 @@ public sealed class LineageComparisonTests
     private static readonly GenerationId G3 = Id(4);
 
     [Fact]
-    public void Two_of_one_generation_are_the_same() =>
+    public void Replicas_of_the_same_generation_are_equal() =>
         Verdict(new() { Term = 1, Current = G1, History = [G0] }, new() { Term = 1, Current = G1 }).ShouldBe(LineageVerdict.Same);
 
     [Fact]
@@ -16,7 +16,7 @@ public sealed class LineageComparisonTests
         Verdict(new() { Term = 1, Current = G1, History = [G0] }, LineageRecord.Empty).ShouldBe(LineageVerdict.Full);
 
     [Fact]
-    public void A_secondary_at_the_base_of_the_map_gets_what_it_says() =>
+    public void A_secondary_at_the_base_of_the_map_gets_a_bitmap_resync() =>
         Verdict(new() { Term = 1, Current = G1, Base = G0, History = [G0] }, new() { Term = 1, Current = G0 }).ShouldBe(LineageVerdict.FromBitmap);
 
     [Fact]
@@ -28,7 +28,7 @@ public sealed class LineageComparisonTests
         Verdict(new() { Term = 1, Current = G3, Base = G1, History = [G2, G1, G0] }, new() { Term = 1, Current = G0 }).ShouldBe(LineageVerdict.Full);
 
     [Fact]
-    public void An_interrupted_resync_goes_on_and_one_by_somebody_else_does_not()
+    public void An_interrupted_resync_resumes_unless_another_primary_started_it()
     {
         LineageRecord primary = new() { Term = 1, Current = G2, Base = G0, History = [G1, G0] };
         Verdict(primary, new() { Term = 1, Current = G0, Target = G1 }).ShouldBe(LineageVerdict.FromBitmap);
@@ -36,7 +36,7 @@ public sealed class LineageComparisonTests
     }
 
     [Fact]
-    public void What_both_wrote_alone_is_rolled_back_on_the_one_of_the_older_term_only()
+    public void Of_two_diverged_replicas_only_the_one_of_the_older_term_is_rolled_back()
     {
         LineageRecord primary = new() { Term = 2, Current = G2, Base = G0, History = [G0] };
         Verdict(primary, new() { Term = 1, Current = G1, Base = G0, History = [G0] }).ShouldBe(LineageVerdict.FromBitmap);
@@ -44,7 +44,7 @@ public sealed class LineageComparisonTests
     }
 
     [Fact]
-    public void What_a_former_primary_wrote_alone_is_rolled_back_only_after_a_forced_failover_since()
+    public void What_a_former_primary_wrote_while_degraded_is_rolled_back_only_after_a_forced_failover_since()
     {
         LineageRecord primary = new() { Term = 4, Current = G2, Base = G0, History = [G0] };
         LineageRecord alone = new() { Term = 2, Current = G1, Base = G0, History = [G0], ServedAlone = true };
@@ -56,7 +56,7 @@ public sealed class LineageComparisonTests
     }
 
     [Fact]
-    public void What_a_former_primary_wrote_alone_is_not_rolled_back_by_a_full_copy_either()
+    public void What_a_former_primary_wrote_while_degraded_is_not_rolled_back_by_a_full_copy_either()
     {
         LineageRecord primary = new() { Term = 2, Current = G2, History = [G0] };
         LineageRecord alone = new() { Term = 1, Current = G1, Base = G0, History = [G0], ServedAlone = true };
@@ -65,7 +65,7 @@ public sealed class LineageComparisonTests
     }
 
     [Fact]
-    public void A_secondary_that_has_forgotten_what_it_is_gets_everything_and_a_newer_one_is_refused()
+    public void A_secondary_without_a_generation_gets_a_full_resync_and_a_newer_one_is_refused()
     {
         LineageRecord primary = new() { Term = 1, Current = G1, History = [G0] };
         Verdict(primary, new() { Term = 1, History = [G1, G0] }).ShouldBe(LineageVerdict.Full);
@@ -83,7 +83,7 @@ public sealed class LineageComparisonTests
     }
 
     [Fact]
-    public void A_primary_that_was_put_back_to_an_older_generation_does_not_overwrite_a_newer_one()
+    public void A_primary_that_was_restored_to_an_older_generation_does_not_overwrite_a_newer_one()
     {
         LineageDecision decision = LineageComparison.Compare(new() { Term = 1, Current = G0 }, new() { Term = 1, Current = G1, History = [G0] });
         decision.Verdict.ShouldBe(LineageVerdict.Unrelated);

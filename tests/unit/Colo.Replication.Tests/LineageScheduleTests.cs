@@ -72,7 +72,7 @@ public sealed class LineageScheduleTests
         }
 
         pair.LoseLink();
-        await pair.AloneAsync(primary);
+        await pair.DegradedAsync(primary);
         (await Task.WhenAll(inFlight)).ShouldAllBe(status => status == BlockStatus.Ok);
         await history.WriteAsync(primary.Primary, random, random.Next(0, 20));
         if (dies)
@@ -87,20 +87,20 @@ public sealed class LineageScheduleTests
                 link.Fault = (op, offset) => op is "write" or "zero" && offset >= from ? BlockStatus.IoError : BlockStatus.Ok);
             if (!await primary.Primary.ResyncCompletion)
             {
-                await pair.AloneAsync(primary);
+                await pair.DegradedAsync(primary);
                 await history.WriteAsync(primary.Primary, random, random.Next(0, 5));
             }
             else
             {
                 pair.LoseLink();
-                await pair.AloneAsync(primary);
+                await pair.DegradedAsync(primary);
             }
         }
     }
 
     private static async Task PrimaryDiesAsync(LineagePair pair, LineagePair.Node primary, Random random, History history)
     {
-        // The guest lives on only where the machine does.
+        // The guest survives only if its machine does.
         bool withMachine = random.Next(2) == 0;
         await KillAsync(pair, primary, random, withMachine);
         history.Died(withMachine);
@@ -133,7 +133,7 @@ public sealed class LineageScheduleTests
         }
     }
 
-    /// <summary>As the agent does with a copy that misses writes: empty buffers, and a Start for a resync.</summary>
+    /// <summary>Empties the buffers and starts for a resync, as the agent does with a stale copy.</summary>
     private static async Task StartAnewAsync(LineagePair pair, LineagePair.Node node)
     {
         node.Epochs = new(LineagePair.LengthBytes);
@@ -166,7 +166,7 @@ public sealed class LineageScheduleTests
             }
         }
 
-        /// <summary>Forwards that are never answered: on one side or both, nobody knows.</summary>
+        /// <summary>Starts writes that are never answered. Each may reach one disk or both.</summary>
         public List<Task<BlockStatus>> Begin(PrimaryReplica primary, LoopLink link, Random random, int count)
         {
             TaskCompletionSource never = new();
@@ -200,7 +200,7 @@ public sealed class LineageScheduleTests
             }
         }
 
-        /// <param name="withMachine">What was acknowledged and not flushed may be gone with it, as from any disk with a cache.</param>
+        /// <param name="withMachine">The machine went down, so acknowledged but unflushed writes may be lost.</param>
         public void Died(bool withMachine)
         {
             Settle();

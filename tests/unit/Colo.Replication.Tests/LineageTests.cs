@@ -5,13 +5,13 @@ using Colo.Testing;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>Outages, crashes and failovers of a pair that keeps its lineage: equal afterwards, and no more copied than has to be.</summary>
+/// <summary>After outages, crashes and failovers, a resync makes both disks equal and copies no more than necessary.</summary>
 public sealed class LineageTests
 {
     private const int Extent = ActivityLog.ExtentBytes;
 
     [Fact]
-    public async Task After_an_outage_of_the_secondary_only_what_was_written_meanwhile_travels()
+    public async Task After_an_outage_of_the_secondary_only_the_changes_are_copied()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         for (int i = 0; i < 16; i++)
@@ -20,7 +20,7 @@ public sealed class LineageTests
         }
 
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         const int written = 300;
         for (int i = 0; i < written; i++)
         {
@@ -70,7 +70,7 @@ public sealed class LineageTests
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 4096, 0x44);
         bool wasMarked = false;
         pair.A.Disk.Gate = (op, offset) =>
@@ -94,18 +94,18 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task An_interrupted_resync_goes_on_where_it_was_and_the_copied_is_not_copied_again()
+    public async Task An_interrupted_resync_resumes_without_repeating_what_it_has_flushed()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 48 << 20, 0x55);
 
-        // The resync asks for a durable answer every 32 MiB; it breaks behind the first of these.
+        // The resync flushes every 32 MiB. It is interrupted after the first flush.
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link =>
             link.Fault = (op, offset) => op == "write" && offset >= 40 << 20 ? BlockStatus.IoError : BlockStatus.Ok);
         (await pair.A.Primary.ResyncCompletion).ShouldBeFalse();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Syncing);
         await pair.A.Primary.WriteAsync(4096, 4096, 0x56);
         long sent = await pair.SyncAsync(pair.A, pair.B);
@@ -114,11 +114,11 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_primary_that_is_killed_while_alone_still_knows_what_the_secondary_misses()
+    public async Task A_primary_that_is_killed_while_degraded_still_knows_what_the_secondary_misses()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         for (int i = 0; i < 50; i++)
         {
             await pair.A.Primary.WriteAsync(i * 1_048_576L, 4096, 0x66);
@@ -131,11 +131,11 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_power_cut_while_alone_costs_the_hot_extents_and_no_mark()
+    public async Task A_power_cut_while_degraded_loses_no_mark_and_adds_the_hot_extents()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(3 * Extent, 4096, 0x77);
         await pair.A.Primary.WriteAsync((9 * Extent) + 8192, 4096, 0x77);
         await pair.KillAsync(pair.A, withMachine: true);
@@ -145,17 +145,17 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_primary_that_is_killed_while_resyncing_goes_on()
+    public async Task A_primary_that_is_killed_while_resyncing_continues()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 8 << 20, 0x15);
         TaskCompletionSource never = new();
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link =>
             link.Gate = (op, offset) => op == "write" && offset >= 4 << 20 ? never.Task : Task.CompletedTask);
 
-        // Into what is clean: forwarded, not marked; in flight when the process dies, written here and not there.
+        // A write to a clean range is forwarded and not marked. The process dies when only the local disk has it.
         pair.Link.Fault = (_, _) => BlockStatus.Ok;
         Task<BlockStatus> inFlight = pair.A.Primary.WriteAsync(40 << 20, Enumerable.Repeat((byte)0x16, 4096).ToArray()).AsTask();
         await Eventually.TrueAsync(() => pair.A.Disk.Content[40 << 20] == 0x16, "written locally");
@@ -185,12 +185,12 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_copy_that_was_away_is_filled_again_by_a_third_node_that_took_over_meanwhile()
+    public async Task A_copy_that_was_away_is_resynced_by_a_third_node_that_took_over_meanwhile()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x31);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B);
 
         LineagePair.Node c = new("c");
@@ -224,7 +224,7 @@ public sealed class LineageTests
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(2 * Extent, 4096, 0x1b);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B, withMachine: true);
         pair.B.Disk.Content.Slice(2 * Extent, 4096).Clear();
         await pair.OpenSecondaryAsync(pair.B);
@@ -257,7 +257,7 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task After_a_switchover_nothing_but_the_new_primarys_writes_travels_and_back_again()
+    public async Task A_switchover_and_its_reversal_copy_only_the_new_writes()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         (LineagePair.Node from, LineagePair.Node to) = (pair.A, pair.B);
@@ -315,7 +315,7 @@ public sealed class LineageTests
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B);
         pair.B.Store.Record = pair.B.Store.Record with { Current = GenerationId.New(), History = [], PeerNode = "" };
         await pair.OpenSecondaryAsync(pair.B);
@@ -330,29 +330,29 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_state_that_was_put_back_from_an_old_copy_is_refused()
+    public async Task A_state_that_was_restored_from_an_old_copy_is_refused()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         LineageRecord old = pair.B.Store.Record;
         for (int i = 0; i < 2; i++)
         {
             pair.LoseLink();
-            await pair.AloneAsync(pair.A);
+            await pair.DegradedAsync(pair.A);
             await pair.SyncAsync(pair.A, pair.B);
         }
 
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B);
         pair.B.Store.Record = old;
         await pair.OpenSecondaryAsync(pair.B);
         ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
-        refused.Message.ShouldContain("old copy was put back");
+        refused.Message.ShouldContain("restored from an old copy");
     }
 
     [Fact]
-    public async Task A_secondary_that_was_put_back_to_before_it_was_attached_last_is_refused_though_its_generation_is_the_same()
+    public async Task A_secondary_restored_to_before_its_last_attach_is_refused_despite_an_equal_generation()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         MemoryLineageStore old = pair.B.Store.AfterPowerLoss();
@@ -362,14 +362,14 @@ public sealed class LineageTests
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
         await pair.A.Primary.WriteAsync(8 << 20, 4096, 0x55);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B);
         pair.B.Store = old;
         disk.CopyTo(pair.B.Disk.Content);
         await pair.OpenSecondaryAsync(pair.B);
         ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
-        refused.Message.ShouldContain("old copy was put back");
+        refused.Message.ShouldContain("restored from an old copy");
         await pair.SyncAsync(pair.A, pair.B, AttachMode.Full);
         pair.ShouldBeEqual();
     }
@@ -377,18 +377,18 @@ public sealed class LineageTests
     [Theory]
     [InlineData(AttachMode.Auto)]
     [InlineData(AttachMode.Full)]
-    public async Task A_primary_that_was_put_back_to_an_earlier_outage_does_not_serve_though_it_has_written_its_state_as_often(AttachMode mode)
+    public async Task A_primary_restored_to_an_earlier_outage_does_not_serve_despite_an_equal_write_count(AttachMode mode)
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 4096, 0x51);
         MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
         byte[] disk = [.. pair.A.Disk.Content];
         await pair.SyncAsync(pair.A, pair.B, mode);
         await pair.A.Primary.WriteAsync(8 << 20, 4096, 0x52);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.A);
         pair.A.Store = old;
         old.Record = old.Record with { Writes = old.Record.Writes + 100 };
@@ -400,13 +400,13 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_copy_that_was_created_anew_on_a_node_is_not_taken_for_an_older_state_of_the_former_one()
+    public async Task A_copy_that_was_recreated_on_a_node_is_not_taken_for_an_older_state_of_the_former_one()
     {
         ReplicaLineage secondary = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), LineagePair.LengthBytes, "life");
         GenerationId former = GenerationId.New();
         await secondary.AcceptAnnouncementAsync(From(former, writes: 15));
 
-        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13)))).Message.ShouldContain("an old copy was put back");
+        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13)))).Message.ShouldContain("restored from an old copy");
         await secondary.AcceptAnnouncementAsync(From(GenerationId.New(), writes: 3));
 
         static LineageAnnouncement From(GenerationId copy, long writes) =>
@@ -449,7 +449,7 @@ public sealed class LineageTests
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.KillAsync(pair.B);
         await pair.OpenSecondaryAsync(pair.B);
         ReplicationTarget foreign = pair.B.Secondary.OpenTarget(new(1));
@@ -461,12 +461,12 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_target_that_is_being_filled_can_go_back_to_what_it_held_before()
+    public async Task A_resync_target_can_return_to_its_older_content()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 8 << 20, 0x41);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 8 << 20, 0x42);
         await pair.KillAsync(pair.B);
         pair.B.Epochs = new(LineagePair.LengthBytes);
@@ -488,7 +488,7 @@ public sealed class LineageTests
         await pair.PromoteAsync(pair.B, RecoveryPoint.LastCheckpoint, forced: true);
         await pair.B.Primary.ShouldHoldAsync(0, 8 << 20, 0x41);
 
-        // And the former primary, which had gone on alone, follows it there.
+        // The former primary, which had been degraded, is rolled back to the same content.
         await pair.OpenSecondaryAsync(pair.A);
         await pair.SyncAsync(pair.B, pair.A);
         pair.A.Disk.Content.ShouldHold(0, 8 << 20, 0x41);
@@ -496,12 +496,12 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task Without_room_the_older_content_is_given_up_and_the_filling_goes_on()
+    public async Task Without_space_the_older_content_is_dropped_and_the_resync_continues()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 8 << 20, 0x51);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 8 << 20, 0x52);
         await pair.KillAsync(pair.B);
         pair.B.Epochs = new(LineagePair.LengthBytes);
@@ -511,12 +511,12 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_sector_that_the_secondary_cannot_read_does_not_stop_its_filling()
+    public async Task A_sector_that_the_secondary_cannot_read_does_not_stop_its_resync()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x51);
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x52);
         await pair.KillAsync(pair.B);
         await pair.OpenSecondaryAsync(pair.B);

@@ -41,8 +41,8 @@ public sealed class PrimaryTests
     [Fact]
     public async Task No_schedule_gives_two_primaries_or_loses_an_acknowledged_write()
     {
-        // The primary writes and loses its link at some point; the operator tries to promote at some point. Whoever wins at the arbiter:
-        // every write that was acknowledged is on the one that may serve, and the other one acknowledges nothing afterwards.
+        // The loss of the link races with a failover. Whichever wins at the arbiter, the node that may serve has every acknowledged write,
+        // and the other node acknowledges nothing more.
         await Gen.Select(Gen.Int[0, 20], Gen.Int[0, 20], Gen.Int[0, 6], Gen.Bool, Gen.Bool).SampleAsync(
             async (failAt, promoteAt, arbiterDelay, isLostOnTheWayBack, isSilentFirst) =>
             {
@@ -147,7 +147,7 @@ public sealed class PrimaryTests
         link.Fault = (op, offset) => op == "write" && offset >= 512 << 10 ? BlockStatus.IoError : BlockStatus.Ok;
         await pair.Primary.StartAsync(One, link, AttachMode.Full);
         (await pair.Primary.ResyncCompletion).ShouldBeFalse();
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Syncing);
         pair.Primary.ResyncProgress!.State.ShouldBe(ResyncState.Interrupted);
         (await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.CheckpointAsync(One)))
@@ -163,7 +163,7 @@ public sealed class PrimaryTests
     }
 
     [Fact]
-    public async Task A_resync_that_cannot_read_a_sector_names_it_and_tries_again_ever_more_rarely_until_the_guest_has_written_there()
+    public async Task A_resync_reports_an_unreadable_sector_and_retries_with_backoff_until_the_guest_overwrites_it()
     {
         const int unreadable = 128 << 10;
         await using Pair pair = await OpenAsync();
@@ -212,7 +212,7 @@ public sealed class PrimaryTests
         await again.AttachSecondaryAsync(One, link, AttachMode.Recopy);
         again.Record!.SecondaryState.ShouldBe(SecondaryState.InSync);
 
-        // Read before the copier has come there: it is on both before the guest sees it.
+        // The resync has not reached this range. It must be equal on both disks before the guest sees it.
         await again.ShouldHoldAsync(512 << 10, 4096, 0x01);
         pair.PrimaryDisk.Content.ShouldHold(512 << 10, 4096, 0x01);
         copier.SetResult();
@@ -235,7 +235,7 @@ public sealed class PrimaryTests
     }
 
     [Fact]
-    public async Task Zeroes_and_discards_leave_both_replicas_equal_also_where_the_peer_cannot_zero()
+    public async Task Zeroes_and_discards_leave_both_replicas_equal_also_if_the_peer_cannot_zero()
     {
         await using Pair pair = await RunningAsync(
             fill: 0x11, link: target => new LoopLink(target, SecondaryNode) { CanZero = false });
@@ -288,7 +288,7 @@ public sealed class PrimaryTests
     }
 
     [Fact]
-    public async Task A_replicated_write_into_a_hot_extent_allocates_nothing_and_neither_does_one_alone_into_a_marked_grain()
+    public async Task A_replicated_write_into_a_hot_extent_allocates_nothing_and_neither_does_a_degraded_one_into_a_marked_grain()
     {
         MemoryLineageStore store = new();
         ReplicaLineage lineage = await ReplicaLineage.OpenAsync(store, 1 << 20, "life");
@@ -380,7 +380,7 @@ public sealed class PrimaryTests
             write();
         }
 
-        // The best of several passes: what a request allocates it allocates in each; the runtime's own (tiering up) comes in some.
+        // Take the best of several passes. A request allocates in every pass, the runtime (tiered compilation) only in some.
         long least = long.MaxValue;
         for (int pass = 0; pass < 10; pass++)
         {
@@ -412,7 +412,7 @@ public sealed class PrimaryTests
         }
     }
 
-    /// <summary>Answers at once, or when told; without allocation either way.</summary>
+    /// <summary>Answers at once or on demand, without allocation.</summary>
     private class InstantDisk(long lengthBytes) : IBlockDevice, IValueTaskSource<BlockStatus>
     {
         private ManualResetValueTaskSourceCore<BlockStatus> later;

@@ -84,7 +84,7 @@ public sealed class QemuPrimaryScenarios
         pair.PrimaryDisk.Content.ShouldHold(0, 4096, 0x56);
         pair.SecondaryDisk.Content.ShouldHold(0, 4096, 0x55);
 
-        // Asked again, as in QEMU: nothing happens.
+        // A repeated call does nothing, as in QEMU.
         await pair.Primary.StopAsync(One, failover);
         await pair.Primary.CheckpointAsync(One);
         pair.Primary.State.ShouldBe(ReplicationState.Done);

@@ -91,7 +91,7 @@ public sealed class QemuSecondaryScenarios
     }
 
     [Fact]
-    public async Task Secondary_continuous_replication_goes_on_after_failover()
+    public async Task Secondary_continuous_replication_continues_after_failover()
     {
         await using Pair pair = await RunningAsync(fill: 0x11);
         await pair.Primary.WriteAsync(0, Half, 0x22);
@@ -99,7 +99,7 @@ public sealed class QemuSecondaryScenarios
         await pair.Secondary.StopAsync(One.Next(), failover: true, RecoveryPoint.LastCheckpoint);
         (await pair.Secondary.CommitCompletion).ShouldBeTrue();
 
-        // What was promoted is asked again, and nothing happens.
+        // Repeated calls after the promotion do nothing.
         await pair.Secondary.StartAsync(One.Next(), filling: false);
         await pair.Secondary.CheckpointAsync(One.Next());
         await pair.Secondary.PromotedDisk.WriteAsync(0, 4096, 0x44);

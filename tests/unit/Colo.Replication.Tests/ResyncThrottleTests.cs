@@ -2,7 +2,6 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>How fast a resync may go: to its rate, and not at the guest's cost.</summary>
 public sealed class ResyncThrottleTests
 {
     private const int Chunk = 1 << 20;
@@ -11,7 +10,7 @@ public sealed class ResyncThrottleTests
     private long guestRequests;
 
     [Fact]
-    public void Without_a_guest_and_without_a_rate_nothing_rests()
+    public void Without_guest_writes_or_a_limit_a_resync_never_pauses()
     {
         ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         for (int i = 0; i < 10; i++)
@@ -21,7 +20,7 @@ public sealed class ResyncThrottleTests
     }
 
     [Fact]
-    public void While_the_guest_writes_it_rests_as_long_as_it_worked_and_goes_on_at_once_when_the_guest_is_still()
+    public void A_resync_pauses_as_long_as_it_worked_only_while_the_guest_writes()
     {
         ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         for (int i = 0; i < 10; i++)
@@ -36,7 +35,7 @@ public sealed class ResyncThrottleTests
     }
 
     [Fact]
-    public void A_chunk_that_a_slow_disk_or_the_guest_held_up_does_not_make_the_rest_longer_than_its_bound()
+    public void The_pause_after_a_slow_chunk_is_bounded()
     {
         ResyncThrottle throttle = new(() => guestRequests, new(0), time);
         guestRequests++;
@@ -46,7 +45,7 @@ public sealed class ResyncThrottleTests
     [Theory]
     [InlineData(10)]
     [InlineData(40)]
-    public void It_keeps_to_its_rate_over_time_whatever_a_chunk_costs(int workMilliseconds)
+    public void A_resync_keeps_its_rate_however_long_a_chunk_takes(int workMilliseconds)
     {
         const long rate = 16 * Chunk;
         ResyncThrottle throttle = new(() => guestRequests, new(rate), time);
@@ -63,7 +62,7 @@ public sealed class ResyncThrottleTests
     }
 
     [Fact]
-    public async Task Another_limit_ends_a_rest_and_counts_from_then_on()
+    public async Task A_new_limit_ends_the_pause_and_applies_from_then_on()
     {
         ResyncLimit limit = new(1);
         ResyncThrottle throttle = new(() => guestRequests, limit, time);

@@ -31,7 +31,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task A_write_that_failed_while_a_disk_is_filled_ends_that_copy_and_not_the_next_one()
+    public async Task A_failed_write_fails_the_current_resync_and_not_the_next_one()
     {
         await using Pair pair = await OpenAsync();
         await pair.Secondary.StartAsync(One, filling: true);
@@ -41,7 +41,7 @@ public sealed class SecondaryTests
         pair.SecondaryDisk.Fault = null;
         (await target.CheckpointAsync()).ShouldBe(BlockStatus.IoError);
 
-        // Its primary was told, lost the link, and comes back with a new copy.
+        // The primary got the error and disconnected. It returns with a new resync.
         pair.Secondary.PrimaryConnected();
         await target.WriteAsync(0, 4096, 0x22);
         (await target.CheckpointAsync()).ShouldBe(BlockStatus.Ok);
@@ -49,7 +49,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task A_disk_that_is_being_filled_is_not_promoted_and_shows_no_view()
+    public async Task A_resync_target_is_not_promoted_and_holds_no_checkpoint()
     {
         await using Pair pair = await OpenAsync();
         await pair.Secondary.StartAsync(One, filling: true);
@@ -68,7 +68,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task A_megabyte_touched_first_costs_one_read_and_one_hidden_write()
+    public async Task The_first_write_to_a_megabyte_costs_one_read_and_one_hidden_write()
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01);
         int reads = pair.SecondaryDisk.Reads;
@@ -81,7 +81,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task Concurrent_first_touches_of_one_grain_copy_it_once_and_neither_writes_before()
+    public async Task Concurrent_first_writes_to_one_grain_copy_it_once_and_neither_writes_before()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
         TaskCompletionSource copy = new();
@@ -181,7 +181,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task The_high_water_mark_asks_for_a_checkpoint_once_an_epoch()
+    public async Task The_high_water_mark_requests_a_checkpoint_once_an_epoch()
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01, buffer: new(2 << 20, BufferFullPolicy.Checkpoint, 1 << 20));
         await pair.Primary.WriteAsync(0, 512 << 10, 0x22);
@@ -195,7 +195,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task At_the_limit_the_last_checkpoint_is_given_up_and_the_next_one_is_complete()
+    public async Task At_the_limit_the_last_checkpoint_is_dropped_and_the_next_one_is_complete()
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01, buffer: new(1 << 20, BufferFullPolicy.Checkpoint));
         await pair.Primary.WriteAsync(0, 1 << 20, 0x22);
@@ -209,7 +209,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task At_the_limit_the_detach_policy_lets_the_primary_go_on_alone()
+    public async Task At_the_limit_the_detach_policy_degrades_the_primary()
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01, buffer: new(1 << 20, BufferFullPolicy.Detach));
         await pair.Primary.WriteAsync(0, 1 << 20, 0x22);
@@ -220,11 +220,11 @@ public sealed class SecondaryTests
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4 << 20, 0x01);
     }
 
-    /// <summary>Others took the room: the buffer itself is far from its limit.</summary>
+    /// <summary>Other files have filled the medium. The buffer is far from its limit.</summary>
     [Theory]
     [InlineData(BufferFullPolicy.Checkpoint)]
     [InlineData(BufferFullPolicy.Detach)]
-    public async Task If_the_medium_of_the_buffer_is_full_the_last_checkpoint_is_given_up_and_the_secondary_stays(BufferFullPolicy policy)
+    public async Task If_the_medium_of_the_buffer_is_full_the_last_checkpoint_is_dropped_and_the_secondary_stays(BufferFullPolicy policy)
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01, buffer: new(2 << 20, policy));
         pair.Epochs.Hidden.Fault = (op, _) => op is "write" or "zero" ? BlockStatus.NoSpace : BlockStatus.Ok;
@@ -262,7 +262,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task A_restarted_secondary_adopts_its_buffers_and_the_epoch_goes_on()
+    public async Task A_restarted_secondary_adopts_its_buffers_and_the_epoch_continues()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
         await pair.Primary.WriteAsync(0, 8192, 0x22);
@@ -320,7 +320,7 @@ public sealed class SecondaryTests
     }
 
     [Fact]
-    public async Task A_flush_during_the_commit_is_answered_when_its_promise_survives_the_loss_of_the_machine()
+    public async Task A_flush_during_the_commit_is_answered_once_the_data_would_survive_a_power_loss()
     {
         await using Pair pair = await RunningAsync(4 << 20, fill: 0x01);
         await pair.Primary.WriteAsync(0, 4 << 20, 0x22);

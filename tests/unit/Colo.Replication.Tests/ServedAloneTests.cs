@@ -12,11 +12,11 @@ public sealed class ServedAloneTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task What_a_primary_acknowledged_alone_is_rolled_back_only_if_the_failover_was_forced(bool forced)
+    public async Task What_a_primary_acknowledged_while_degraded_is_rolled_back_only_if_the_failover_was_forced(bool forced)
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 4096, 0x41);
         await pair.KillAsync(pair.A);
         if (!forced)
@@ -46,13 +46,13 @@ public sealed class ServedAloneTests
     }
 
     [Fact]
-    public async Task Writes_that_a_resync_had_copied_are_reported_too_if_a_forced_failover_gives_them_up()
+    public async Task Writes_that_a_resync_had_copied_are_reported_too_if_a_forced_failover_discards_them()
     {
         const long Written = 44 << 20;
         const long Held = 40 << 20;
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         for (long offset = 0; offset < Written; offset += 1 << 20)
         {
             await pair.A.Primary.WriteAsync(offset, 1 << 20, 0x41);

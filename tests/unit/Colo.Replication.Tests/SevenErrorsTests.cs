@@ -28,13 +28,13 @@ public sealed class SevenErrorsTests
     }
 
     [Fact]
-    public async Task Error_1_where_the_local_disk_cannot_even_be_read_makes_the_guest_read_the_secondary()
+    public async Task Error_1_if_the_local_disk_cannot_even_be_read_makes_the_guest_read_the_secondary()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
         pair.PrimaryDisk.Fault = (_, offset) => offset == 4096 ? BlockStatus.IoError : BlockStatus.Ok;
         await pair.Primary.WriteAsync(4096, 4096, 0x22, BlockStatus.IoError);
 
-        // The disk reads again, but with what it held before: the guest must not see that after it could have seen the other.
+        // The disk is readable again but has the old content. The guest may already have seen the new content.
         pair.PrimaryDisk.Fault = null;
         await pair.Primary.ShouldHoldAsync(4096, 4096, 0x22);
         await pair.Primary.WriteAsync(4096, 4096, 0x33);
@@ -78,7 +78,7 @@ public sealed class SevenErrorsTests
     }
 
     [Fact]
-    public async Task Error_1_again_where_only_the_secondary_has_the_content_does_not_bring_back_what_the_guest_no_longer_reads()
+    public async Task A_repeated_error_1_does_not_bring_back_outdated_local_content()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
         pair.PrimaryDisk.Fault = (_, offset) => offset == 4096 ? BlockStatus.IoError : BlockStatus.Ok;
@@ -129,7 +129,7 @@ public sealed class SevenErrorsTests
         await Task.WhenAny(written, Task.Delay(100));
         goOn.SetResult();
         await written;
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "alone");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
         pair.PrimaryDisk.Content.ShouldHold(4096, 4096, 0x22);
     }
 
@@ -153,7 +153,7 @@ public sealed class SevenErrorsTests
         failed.Message.ShouldContain("[8192, 12288)");
         failed.Message.ShouldContain("error 2");
 
-        // Failing does not take the error away.
+        // A failed checkpoint does not clear the error.
         pair.Primary.GetError(One)!.Number.ShouldBe(ReplicationError.Forward);
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 1 << 20, 0);
     }
@@ -173,7 +173,7 @@ public sealed class SevenErrorsTests
     }
 
     [Fact]
-    public async Task Error_3_also_where_the_old_content_cannot_be_read()
+    public async Task Error_3_also_if_the_old_content_cannot_be_read()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
         pair.SecondaryDisk.Fault = (op, _) => op == "read" ? BlockStatus.IoError : BlockStatus.Ok;
@@ -225,7 +225,7 @@ public sealed class SevenErrorsTests
     }
 
     [Fact]
-    public async Task Error_6_where_fresh_buffers_cannot_be_made()
+    public async Task Error_6_if_fresh_buffers_cannot_be_made()
     {
         await using Pair pair = await OpenAsync();
         pair.Epochs.FailsToPrepare = true;
@@ -237,7 +237,7 @@ public sealed class SevenErrorsTests
     }
 
     [Fact]
-    public async Task Error_6_where_the_buffers_cannot_be_emptied_at_start()
+    public async Task Error_6_if_the_buffers_cannot_be_emptied_at_start()
     {
         await using Pair pair = await OpenAsync(
             prepare: p => p.Epochs.OnPrepared = (hidden, _) => hidden.Fault = (op, _) => op == "empty" ? BlockStatus.IoError : BlockStatus.Ok);

@@ -51,7 +51,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task A_secondary_that_is_lost_ends_it_and_its_missing_writes_are_no_difference()
+    public async Task Losing_the_secondary_ends_a_verify_and_its_missing_writes_count_as_no_difference()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         TaskCompletionSource reached = new();
@@ -70,7 +70,7 @@ public sealed class VerifyTests
         await reached.Task;
         pair.Link.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
         await pair.A.Primary.WriteAsync(32 << 20, 4096, 0x44);
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         goOn.SetResult();
         VerifyProgress done = await EndAsync(pair);
         done.State.ShouldBe(VerifyState.Interrupted);
@@ -86,7 +86,7 @@ public sealed class VerifyTests
         VerifyProgress done = await VerifyAsync(pair);
         done.State.ShouldNotBe(VerifyState.Completed);
         done.DifferentBytes.ShouldBe(BlockBytes);
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
 
         await pair.SyncAsync(pair.A, pair.B);
@@ -95,7 +95,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task A_secondary_that_does_not_answer_a_repair_is_detached_and_the_guest_goes_on()
+    public async Task A_secondary_that_does_not_answer_a_repair_is_detached_and_the_guest_continues()
     {
         await using LineagePair pair = await LineagePair.RunningAsync(prepare: p => p.ForwardTimeout = TimeSpan.FromSeconds(1));
         pair.B.Disk.Content[0] = 1;
@@ -115,7 +115,7 @@ public sealed class VerifyTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_sector_that_one_disk_cannot_read_is_copied_from_the_other_and_the_comparison_goes_on(bool isPrimary)
+    public async Task A_sector_that_one_disk_cannot_read_is_copied_from_the_other_and_the_comparison_continues(bool isPrimary)
     {
         const int sector = 10 << 20;
         await using LineagePair pair = await LineagePair.RunningAsync();
@@ -137,7 +137,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task A_sector_that_neither_disk_can_read_is_reported_and_the_comparison_goes_on()
+    public async Task A_sector_that_neither_disk_can_read_is_reported_and_the_comparison_continues()
     {
         const int sector = 10 << 20;
         await using LineagePair pair = await LineagePair.RunningAsync();
@@ -155,7 +155,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task A_lost_connection_for_checksums_ends_it_and_the_disks_do_not_travel_instead()
+    public async Task Losing_the_checksum_connection_ends_a_verify_without_copying_the_disk()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.Link.Checksums = new ChecksumDevice(new MemoryDisk(LineagePair.LengthBytes) { Fault = (_, _) => BlockStatus.IoError });
@@ -176,7 +176,7 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task Only_one_runs_at_a_time_and_its_limit_can_be_changed()
+    public async Task Only_one_verify_runs_at_a_time_and_its_limit_can_be_changed()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.StartVerifyAsync(One, "slow", 1);
@@ -189,16 +189,16 @@ public sealed class VerifyTests
     }
 
     [Fact]
-    public async Task Without_a_secondary_in_sync_it_does_not_begin()
+    public async Task A_verify_needs_a_secondary_in_sync()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.LoseLink();
-        await pair.AloneAsync(pair.A);
+        await pair.DegradedAsync(pair.A);
         await Should.ThrowAsync<ReplicationException>(async () => await pair.A.Primary.StartVerifyAsync(One, "alone", 0));
     }
 
     [Fact]
-    public async Task Checksums_are_read_in_whole_and_only_few_at_a_time()
+    public async Task A_read_of_checksums_must_be_aligned_and_small()
     {
         MemoryDisk disk = new((3 * BlockBytes) + 4096);
         ChecksumDevice device = new(disk);

@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Replication.Tests.Kit;
 
-/// <summary>A disk that can lose what was not flushed: each grain of its own, as a machine's death leaves them.</summary>
+/// <summary>A disk that can lose any unflushed grain, as in a power loss.</summary>
 public sealed class ForgetfulDisk : IBlockDevice
 {
     private readonly MemoryDisk disk;

@@ -5,8 +5,8 @@ using Colo.Testing;
 namespace Colo.Replication.Tests.Kit;
 
 /// <summary>
-/// Two nodes of one volume with their lineages, either of which may be primary; processes and machines of both can die at any time. Disks
-/// survive; the caller says what a machine's death did to them.
+/// Two nodes of one volume with their lineages. Either may be primary, and their processes and machines can crash at any time. The caller
+/// decides what a power loss does to a disk.
 /// </summary>
 public sealed class LineagePair : IAsyncDisposable
 {
@@ -44,7 +44,6 @@ public sealed class LineagePair : IAsyncDisposable
 
         public string Life { get; set; } = "first";
 
-        /// <summary>As the agent stores it.</summary>
         public Term ForcedTerm { get; set; }
 
         public ReplicaLineage Lineage { get; set; } = null!;
@@ -54,7 +53,7 @@ public sealed class LineagePair : IAsyncDisposable
         public SecondaryReplica Secondary { get; set; } = null!;
     }
 
-    /// <summary>Both new, equal, a replicates to b.</summary>
+    /// <summary>Creates two equal replicas. A replicates to B.</summary>
     public static async Task<LineagePair> RunningAsync(Action<LineagePair>? prepare = null)
     {
         LineagePair pair = new();
@@ -114,7 +113,7 @@ public sealed class LineagePair : IAsyncDisposable
         await from.Primary.AttachSecondaryAsync(ArbiterTerm, link, mode);
     }
 
-    /// <summary>Attaches and waits until it is in sync; the bytes that were sent for it.</summary>
+    /// <summary>Attaches the secondary, waits until it is in sync, and returns the number of bytes sent.</summary>
     public async Task<long> SyncAsync(Node from, Node to, AttachMode mode = AttachMode.Auto)
     {
         await AttachAsync(from, to, mode);
@@ -125,9 +124,9 @@ public sealed class LineagePair : IAsyncDisposable
 
     public void LoseLink() => Link.Break("cut");
 
-    public async Task AloneAsync(Node node) => await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Degraded, "alone");
+    public async Task DegradedAsync(Node node) => await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
 
-    /// <summary>SIGKILL: what was written to the lineage's files is there, and nothing is closed in order.</summary>
+    /// <summary>Simulates SIGKILL. Writes to the lineage's files survive, but there is no clean shutdown.</summary>
     public async Task KillAsync(Node node, bool withMachine = false)
     {
         node.Store = withMachine ? node.Store.AfterPowerLoss() : node.Store.AfterProcessDeath();

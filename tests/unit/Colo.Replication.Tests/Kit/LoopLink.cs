@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication.Tests.Kit;
 
-/// <summary>A link without a wire: calls go straight to the other side, pass its gate and faults, and end with Shutdown when it is disposed.</summary>
+/// <summary>An in-process link with injectable delays and faults. Pending requests fail with Shutdown when it is disposed.</summary>
 public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicationLink
 {
     private readonly TaskCompletionSource closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -25,19 +25,19 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
     /// <summary>Payload of writes and zeroes that were sent.</summary>
     public long SentBytes;
 
-    /// <summary>Whose lineage is shown and told; null: one that keeps none.</summary>
+    /// <summary>The secondary that reports its lineage and receives announcements. Null simulates a peer without a lineage.</summary>
     public SecondaryReplica? Peer { get; init; }
 
     /// <summary>Status of a request before it reaches the other side (op, offset).</summary>
     public Func<string, long, BlockStatus>? Fault { get; set; }
 
-    /// <summary>On the way there.</summary>
+    /// <summary>Delays a request.</summary>
     public Func<string, long, Task>? Gate { get; set; }
 
-    /// <summary>On the way back.</summary>
+    /// <summary>Delays an answer.</summary>
     public Func<string, long, Task>? ReturnGate { get; set; }
 
-    /// <summary>The drain-then-call way; otherwise the target's in-order checkpoint.</summary>
+    /// <summary>If set, the primary drains and then calls this. Otherwise the link carries checkpoints in order.</summary>
     public Func<long, ValueTask<BlockStatus>>? CheckpointCall { get; set; }
 
     public long LengthBytes { get; init; } = target.LengthBytes;

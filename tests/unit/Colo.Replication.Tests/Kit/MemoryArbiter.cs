@@ -1,7 +1,7 @@
 using Colo.Contracts;
 namespace Colo.Replication.Tests.Kit;
 
-/// <summary>An arbiter in memory, with compare-and-swap, that can be made silent, forgetful of its answers, or slow.</summary>
+/// <summary>An in-memory arbiter that can be made unreachable or slow, or lose its answers.</summary>
 public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
 {
     private readonly Lock gate = new();
@@ -28,10 +28,10 @@ public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
         }
     }
 
-    /// <summary>No answers, and no effects.</summary>
+    /// <summary>Calls have no effect and get no answer.</summary>
     public bool IsSilent { get; set; }
 
-    /// <summary>Effects, but no answers.</summary>
+    /// <summary>Updates are applied but get no answer.</summary>
     public bool LosesAnswers { get; set; }
 
     /// <summary>When set, each update waits for it first.</summary>
@@ -76,7 +76,7 @@ public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
         }
     }
 
-    /// <summary>A person's failover, who accepts the loss.</summary>
+    /// <summary>A forced failover that accepts data loss.</summary>
     public void ForcePromotion()
     {
         lock (gate)
@@ -85,7 +85,7 @@ public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
         }
     }
 
-    /// <summary>The operator's failover: allowed only from InSync. False where it lost.</summary>
+    /// <summary>An ordinary failover. Returns false unless the secondary is InSync.</summary>
     public bool TryPromoteSecondary()
     {
         lock (gate)

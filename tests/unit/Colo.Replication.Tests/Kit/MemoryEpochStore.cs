@@ -13,7 +13,7 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
 
     public bool FailsToCommit { get; set; }
 
-    /// <summary>Somebody removed the files of this epoch's pair.</summary>
+    /// <summary>Simulates that the files of this epoch were deleted.</summary>
     public long? Lost { get; set; }
 
     public Action<MemoryOverlay, MemoryOverlay>? OnPrepared { get; set; }
@@ -26,7 +26,7 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
 
     public MemoryOverlay Active => (MemoryOverlay)Pair.Active;
 
-    /// <summary>Overlays of another length than the disk's: a fault of whoever made them.</summary>
+    /// <summary>Creates overlays of the wrong length.</summary>
     public long? OverlayBytes { get; set; }
 
     private EpochOverlays Pair

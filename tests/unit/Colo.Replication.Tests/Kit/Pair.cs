@@ -5,7 +5,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests.Kit;
 
-/// <summary>A primary and a secondary of one volume, with all that lies under and between them in memory.</summary>
+/// <summary>A primary and a secondary of one volume, with disks, stores and link in memory.</summary>
 public sealed class Pair : IAsyncDisposable
 {
     public const string PrimaryNode = "node-a";
@@ -46,7 +46,7 @@ public sealed class Pair : IAsyncDisposable
 
     public LoopLink Link { get; private set; } = null!;
 
-    /// <summary>Both disks zero, nothing started; the primary serves alone.</summary>
+    /// <summary>Creates both with zeroed disks and does not start them. The primary is degraded.</summary>
     public static async Task<Pair> OpenAsync(
         long lengthBytes = 1 << 20, BufferPolicy? buffer = null, VolumeRecord? record = null, Action<Pair>? prepare = null)
     {
