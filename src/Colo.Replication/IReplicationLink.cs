@@ -43,8 +43,10 @@ public interface IReplicationLink : IBlockDevice
     /// <exception cref="ReplicationException">The secondary rejects it or does not answer.</exception>
     ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => ValueTask.CompletedTask;
 
-    /// <summary>Opens a <see cref="ChecksumDevice"/> of the secondary disk, which the caller disposes. Null if the secondary has none (QEMU, an
-    /// older agent).</summary>
+    /// <summary>
+    /// Opens a <see cref="ChecksumDevice"/> of the secondary disk, which the caller disposes. Null if the secondary has none (QEMU, an
+    /// older agent).
+    /// </summary>
     /// <exception cref="ReplicationException">The secondary does not answer, or refuses.</exception>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 

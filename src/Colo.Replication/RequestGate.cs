@@ -84,8 +84,8 @@ internal sealed class RequestGate
     }
 
     /// <summary>
-    /// The last request has left a held gate. This thread may have been interrupted since, and the gate released and held again meanwhile. Under
-    /// the lock neither happens, so the count that is read here belongs to the drain that is completed.
+    /// The last request has left a held gate. This thread may have been interrupted since, and the gate released and held again meanwhile.
+    /// Under the lock neither happens, so the count that is read here belongs to the drain that is completed.
     /// </summary>
     private void EndDrain()
     {

@@ -18,8 +18,10 @@ public interface ILineageStore
     /// <summary>Writes at most <see cref="ActivityLog.Capacity"/> numbers. The write is atomic, and durable on return.</summary>
     ValueTask WriteActivityAsync(IReadOnlyList<int> extents);
 
-    /// <summary>Reads units of the map as last written, in the form of <see cref="Colo.Blocks.DirtyBitmap.CopyTo"/>. Damaged units read as all set.
-    /// Called only for a map that was written all over before.</summary>
+    /// <summary>
+    /// Reads units of the map as last written, in the form of <see cref="Colo.Blocks.DirtyBitmap.CopyTo"/>. Damaged units read as all set.
+    /// Called only for a map that was written all over before.
+    /// </summary>
     /// <param name="offsetBytes">Multiple of <see cref="MapUnitBytes"/>.</param>
     /// <param name="destination">Whole units. The map's last may be shorter.</param>
     ValueTask ReadMapAsync(long offsetBytes, Memory<byte> destination);

@@ -70,8 +70,10 @@ public static class LineageComparison
         {
             // An ordinary failover never supersedes a degraded primary. So the record that allowed this one was restored or edited.
             return Unrelated(
-                $"it served alone under term {secondary.Term} and may have acknowledged writes that this primary lacks, and no forced failover discarded them. "
-                + "Nothing on it is overwritten. Request a resync of that node to discard its writes, or force a failover to it to keep them");
+                $"it served alone under term {secondary.Term} and may have acknowledged writes that this primary lacks, "
+                + "and no forced failover discarded them. "
+                + "Nothing on it is overwritten. Request a resync of that node to discard its writes, "
+                + "or force a failover to it to keep them");
         }
 
         if (IsSinceBase(primary, secondary.Base))
@@ -121,10 +123,12 @@ public static class LineageComparison
         return id == primary.Base;
     }
 
-    private static bool HasHeld(LineageRecord replica, GenerationId id) => !id.IsNone && (replica.History.Contains(id) || replica.Base == id);
+    private static bool HasHeld(LineageRecord replica, GenerationId id) =>
+        !id.IsNone && (replica.History.Contains(id) || replica.Base == id);
 
     private static bool IsKnown(LineageRecord replica, GenerationId id) => !id.IsNone && (replica.Current == id || HasHeld(replica, id));
 
     private static bool IsRelated(LineageRecord primary, LineageRecord secondary) =>
-        IsKnown(primary, secondary.Current) || IsKnown(primary, secondary.Base) || IsKnown(primary, secondary.Target) || secondary.History.Any(id => IsKnown(primary, id));
+        IsKnown(primary, secondary.Current) || IsKnown(primary, secondary.Base) || IsKnown(primary, secondary.Target)
+        || secondary.History.Any(id => IsKnown(primary, id));
 }

@@ -27,7 +27,9 @@ public sealed record LineageRecord
     /// </summary>
     public GenerationId Target { get; init; }
 
-    /// <summary>Which generation the copy on another node had when it was last attached, the latest first. That node may come back after years.</summary>
+    /// <summary>
+    /// Which generation the copy on another node had when it was last attached, the latest first. That node may come back after years.
+    /// </summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
 
     /// <summary>The last <see cref="Colo.Contracts.VolumeRecord.Content"/> that this replica has seen.</summary>
@@ -46,8 +48,10 @@ public sealed record LineageRecord
     /// </summary>
     public bool ServedAlone { get; init; }
 
-    /// <summary>The node lost power, or a flush of the disk failed, while the other copy was in sync. So this copy may lack acknowledged writes that the
-    /// other one has.</summary>
+    /// <summary>
+    /// The node lost power, or a flush of the disk failed, while the other copy was in sync. So this copy may lack acknowledged writes that
+    /// the other one has.
+    /// </summary>
     public bool MayMissWrites { get; init; }
 
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
@@ -76,7 +80,8 @@ public sealed record LineageRecord
 
     /// <summary>True if this copy has or had the generation that the volume record names. Otherwise it is outdated.</summary>
     public bool Knows(string recordedContent) =>
-        recordedContent.Length == 0 || History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent);
+        recordedContent.Length == 0
+        || History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent);
 
     /// <summary>
     /// True if the peer reported a higher count before, so its state was restored from a backup. A new copy on that node starts at 0.
@@ -86,7 +91,8 @@ public sealed record LineageRecord
 
     /// <summary>Begins a generation; the former one becomes history.</summary>
     internal LineageRecord Begin(GenerationId next) =>
-        Current == next ? this : Current.IsNone ? this with { Current = next } : this with { Current = next, History = Bounded([Current, .. History]) };
+        Current == next ? this : Current.IsNone ? this with { Current = next }
+        : this with { Current = next, History = Bounded([Current, .. History]) };
 
     /// <summary>Assigns a generation to whatever the secondary holds, and starts the dirty map there.</summary>
     internal LineageRecord BeginMapAt(GenerationId name)

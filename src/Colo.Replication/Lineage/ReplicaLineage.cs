@@ -67,7 +67,10 @@ public sealed class ReplicaLineage
     /// <summary>Erases the current generation, because the disk changes without tracking (an older agent, a restored file).</summary>
     public ValueTask ForgetAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(record.Begin(default) with { Base = default, Target = default, Attached = false, MayMissWrites = false, Suspects = [], AtRisk = [] });
+        await WriteAsync(record.Begin(default) with
+        {
+            Base = default, Target = default, Attached = false, MayMissWrites = false, Suspects = [], AtRisk = [],
+        });
         await EndMapAsync();
         await Activity.ClearAsync();
     });
@@ -77,16 +80,23 @@ public sealed class ReplicaLineage
     {
         await WriteAsync(LineageRecord.Empty with
         {
-            Writes = record.Writes, Copy = record.Copy, PeerNode = record.PeerNode, PeerWrites = record.PeerWrites, PeerCopy = record.PeerCopy,
+            Writes = record.Writes,
+            Copy = record.Copy,
+            PeerNode = record.PeerNode,
+            PeerWrites = record.PeerWrites,
+            PeerCopy = record.PeerCopy,
         });
         await EndMapAsync();
         await Activity.ClearAsync();
     });
 
-    /// <summary>A secondary may have lost answered writes if its machine or its disk has failed since a primary attached it. The next primary copies them
-    /// again.</summary>
+    /// <summary>
+    /// A secondary may have lost answered writes if its machine or its disk has failed since a primary attached it. The next primary copies
+    /// them again.
+    /// </summary>
     public ValueTask CheckLifeAsync() => ChangeAsync(() =>
-        record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask : WriteAsync(record with { MayMissWrites = true }));
+        record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask
+        : WriteAsync(record with { MayMissWrites = true }));
 
     /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
@@ -208,7 +218,8 @@ public sealed class ReplicaLineage
     /// <summary>
     /// Merges the secondary's dirty grains into this map before anything is copied. The map is kept until <see cref="TryEndAsync"/>.
     /// </summary>
-    internal ValueTask<LineageAnnouncement> BeginAttachAsync(AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
+    internal ValueTask<LineageAnnouncement> BeginAttachAsync(
+        AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
     {
         bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode;
         LineageRecord next = record with
@@ -267,7 +278,8 @@ public sealed class ReplicaLineage
     /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
     /// copied and before any bit is cleared.
     /// </summary>
-    internal ValueTask AnnouncedToPeerAsync() => ChangeAsync(() => WriteAsync(record.WithCopy(record.PeerNode, record.Current) with { PeerWrites = record.PeerWrites + 1 }));
+    internal ValueTask AnnouncedToPeerAsync() =>
+        ChangeAsync(() => WriteAsync(record.WithCopy(record.PeerNode, record.Current) with { PeerWrites = record.PeerWrites + 1 }));
 
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
     internal long CurrentAttachment => map.Attachment;
@@ -304,7 +316,8 @@ public sealed class ReplicaLineage
         {
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, but was already at {record.PeerWrites}: it was restored from an old copy");
+                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, "
+                + $"but was already at {record.PeerWrites}: it was restored from an old copy");
         }
 
         await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
@@ -354,7 +367,10 @@ public sealed class ReplicaLineage
     });
 
     private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
-        new(new(record.Term), from, record.Current, isEqual, node, record.Writes) { PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies };
+        new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
+        {
+            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies,
+        };
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
     {

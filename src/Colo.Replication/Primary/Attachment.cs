@@ -11,8 +11,10 @@ public enum AttachMode
     /// <summary>The record says Syncing until everything was copied.</summary>
     Full,
 
-    /// <summary>After a crash of a primary whose record says InSync. The primary copies from the secondary what may differ, while it serves. See
-    /// README.md, "After a crash of the primary".</summary>
+    /// <summary>
+    /// After a crash of a primary whose record says InSync. The primary copies from the secondary what may differ, while it serves. See
+    /// README.md, "After a crash of the primary".
+    /// </summary>
     Recopy,
 
     /// <summary>The lineages decide whether nothing, the differences or everything is copied. An unknown lineage is rejected.</summary>

@@ -16,7 +16,8 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
 
     public DeviceCapabilities Capabilities => replica.Capabilities;
 
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => replica.ReadAsync(this, offsetBytes, destination);
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        replica.ReadAsync(this, offsetBytes, destination);
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         replica.WriteAsync(this, offsetBytes, source, flags);

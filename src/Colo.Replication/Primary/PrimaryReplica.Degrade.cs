@@ -43,7 +43,8 @@ public sealed partial class PrimaryReplica
     /// <param name="from">The call does nothing in any other state.</param>
     /// <param name="mayHaveLostWrites">The next resync copies everything that the secondary had not flushed.</param>
     /// <param name="allowTakeover">See <see cref="WaitForTakeoverAsync"/>.</param>
-    private void Degrade(string reason, BlockStatus status, ReadOnlySpan<ServeState> from, bool mayHaveLostWrites = false, bool allowTakeover = false)
+    private void Degrade(
+        string reason, BlockStatus status, ReadOnlySpan<ServeState> from, bool mayHaveLostWrites = false, bool allowTakeover = false)
     {
         if (!serve.TryChange(from, ServeState.Suspended, reason))
         {
@@ -78,10 +79,10 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// If this disk may lack acknowledged writes that the secondary has, gives the control plane time to make the secondary primary. After that
-    /// time this primary serves what it has, as any disk does after a power loss.
+    /// If this disk may lack acknowledged writes that the secondary has, gives the control plane time to make the secondary primary. After
+    /// that time this primary serves what it has, as any disk does after a power loss.
     /// </summary>
-    /// <param name="from">Ends at once in any other state.</param>
+    /// <param name="from">The wait ends in any other state.</param>
     private async Task WaitForTakeoverAsync(ServeState from)
     {
         if (lineage is not { Record.MayMissWrites: true } || records.Current is not { SecondaryState: SecondaryState.InSync })
@@ -146,9 +147,12 @@ public sealed partial class PrimaryReplica
 
     private bool IsDiskHung => quorum.OldestLocalCall() is { } asked && time.GetElapsedTime(asked) >= DiskTimeout;
 
-    /// <summary>False while the disk has not answered a call from before the loss of the secondary, or a later one for longer than <see cref="UsualCall"/>. Then the
-    /// secondary may have the only copy that can serve, so it must stay InSync.</summary>
-    private bool IsDiskResponsive(long lost) => quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
+    /// <summary>
+    /// False while the disk has not answered a call from before the loss of the secondary, or a later one for longer than
+    /// <see cref="SlowDiskCall"/>. Then the secondary may have the only copy that can serve, so it must stay InSync.
+    /// </summary>
+    private bool IsDiskResponsive(long lost) =>
+        quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
 
     /// <summary>
     /// Nothing is acknowledged before the dirty map is stored. The guest waits while the state directory cannot be written.
@@ -186,7 +190,8 @@ public sealed partial class PrimaryReplica
     {
         // Send forwards that are stuck behind a hung local disk. They are not the secondary's fault.
         quorum.Remote?.Push();
-        TimeSpan oldest = new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
+        TimeSpan oldest =
+            new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
         if (oldest >= options.ForwardTimeout)
         {
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);

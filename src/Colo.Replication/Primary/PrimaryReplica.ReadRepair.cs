@@ -3,8 +3,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Copies back from the secondary what the local disk failed to write or to read. Until that has succeeded, only the secondary has this content, so
-/// it must not be detached.
+/// Copies back from the secondary what the local disk failed to write or to read. Until that has succeeded, only the secondary has this
+/// content, so it must not be detached.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
@@ -16,14 +16,19 @@ public sealed partial class PrimaryReplica
     private readonly RequestGate repairWrites = new();
     private int isRepairing;
 
-    /// <summary>The local disk failed a write, so only the secondary holds this range. It is read from there until it has been written back here.</summary>
+    /// <summary>
+    /// The local disk failed a write, so only the secondary holds this range. It is read from there until it has been written back here.
+    /// </summary>
     private void RepairFailedWrite(BlockRange range)
     {
         outOfSync.MarkLocalFailed(range);
         BeginRepair();
     }
 
-    /// <summary>The local disk failed a read that the secondary answered. The caller is in the gate, so that no other secondary is attached meanwhile.</summary>
+    /// <summary>
+    /// The local disk failed a read that the secondary answered. The caller is in the gate, so that no other secondary is attached
+    /// meanwhile.
+    /// </summary>
     private void RepairFailedRead(BlockRange range)
     {
         outOfSync.MarkUnreadable(range);

@@ -50,7 +50,8 @@ public sealed partial class PrimaryReplica
         switch (serve.State)
         {
             case ServeState.Replicating when inFlight.TryAcquire(new(offsetBytes, source.Length), out RangeLock.Held held):
-                if (lineage is null || (lineage.Activity.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
+                if (lineage is null
+                    || (lineage.Activity.TryTouch(new(offsetBytes, source.Length)) && serve.State == ServeState.Replicating))
                 {
                     return quorum.Write(guest, held, offsetBytes, source, flags);
                 }
@@ -196,8 +197,10 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Reads from the secondary what the local disk cannot read, if the secondary is in sync. The answer is written back to the local disk, which makes
-    /// the sector readable again.</summary>
+    /// <summary>
+    /// Reads from the secondary what the local disk cannot read, if the secondary is in sync. The answer is written back to the local disk,
+    /// which makes the sector readable again.
+    /// </summary>
     private async ValueTask<BlockStatus> ReadRemoteAsync(BlockStatus localStatus, long offsetBytes, Memory<byte> destination)
     {
         errors.Report(

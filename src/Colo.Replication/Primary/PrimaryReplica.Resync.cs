@@ -4,8 +4,8 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Brings a secondary in sync. <see cref="ResyncCopy"/> copies what differs. Then both disks are flushed, the first epoch is closed, and InSync is recorded. One resync
-/// at a time; it ends if the secondary is lost.
+/// Brings a secondary in sync. <see cref="ResyncCopy"/> copies what differs. Then both disks are flushed, the first epoch is closed, and
+/// InSync is recorded. One resync at a time; it ends if the secondary is lost.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
@@ -39,7 +39,8 @@ public sealed partial class PrimaryReplica
                 return requested == AttachMode.Auto || decision.Plan == AttachPlan.Rejoin
                     ? decision
                     : throw new ReplicationException(
-                        ReplicationFault.NeedsResync, $"{link.PeerNode} is recorded as InSync but differs: a {decision.Mode} resync is needed");
+                        ReplicationFault.NeedsResync,
+                        $"{link.PeerNode} is recorded as InSync but differs: a {decision.Mode} resync is needed");
         }
     }
 
@@ -64,14 +65,16 @@ public sealed partial class PrimaryReplica
         {
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of {link.PeerNode} is at write {peer.Record.Writes}, but was already at {own.PeerWrites}: it was restored from an old copy");
+                $"the state of {link.PeerNode} is at write {peer.Record.Writes}, but was already at {own.PeerWrites}: "
+                + "it was restored from an old copy");
         }
 
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
         bool lostWrites = peer.Record.Life != own.PeerLife;
         return found.Verdict switch
         {
-            LineageVerdict.Unrelated => throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {found.Reason}"),
+            LineageVerdict.Unrelated =>
+                throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {found.Reason}"),
             LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),

@@ -19,7 +19,9 @@ public sealed partial class PrimaryReplica
         /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
         private const int SmallBytes = 64 << 10;
 
-        /// <summary>A chunk with an unreadable sector is copied in pieces of this size, so that only one piece is taken from the secondary.</summary>
+        /// <summary>
+        /// A chunk with an unreadable sector is copied in pieces of this size, so that only one piece is taken from the secondary.
+        /// </summary>
         private const int GrainBytes = 4096;
 
         /// <summary>
@@ -208,8 +210,8 @@ public sealed partial class PrimaryReplica
         }
 
         /// <summary>
-        /// Copies from the secondary. After a crash of the primary the secondary has every acknowledged write. The primary's disk may have lost some
-        /// with its machine.
+        /// Copies from the secondary. After a crash of the primary the secondary has every acknowledged write. The primary's disk may have
+        /// lost some with its machine.
         /// </summary>
         private async ValueTask<bool> FetchAsync(BlockRange range)
         {
@@ -354,11 +356,14 @@ public sealed partial class PrimaryReplica
 
         private bool CannotRead(BlockRange piece, BlockStatus read)
         {
-            string message = $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no other copy has them";
+            string message =
+                $"{piece.Length} bytes at offset {piece.Offset} of the primary's disk cannot be read ({read}), and no other copy has them";
             primary.errors.Report(ReplicationError.PrimaryDisk, read, message);
             lock (counting)
             {
-                unreadable = $"{message}. To complete the second copy, write to this place in the guest (restore the file that it belongs to), or repair the disk";
+                unreadable =
+                    $"{message}. To complete the second copy, write to this place in the guest (restore the file that it belongs to), "
+                    + "or repair the disk";
             }
 
             return false;

@@ -50,7 +50,8 @@ public sealed partial class PrimaryReplica
             }
             catch (IOException e)
             {
-                errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"the map of changed blocks cannot be written: {e.Message}");
+                errors.Report(
+                    ReplicationError.PrimaryDisk, BlockStatus.IoError, $"the map of changed blocks cannot be written: {e.Message}");
                 await Task.Delay(options.ArbiterRetryLast, time, tasks.Closing);
             }
         }
@@ -149,7 +150,6 @@ public sealed partial class PrimaryReplica
     private async Task RecordSyncingAsync(string secondaryNode, CancellationToken token) =>
         RequireRecorded(await records.SetSyncingAsync(secondaryNode, token), secondaryNode);
 
-    /// <exception cref="ReplicationException">The term is over, or the record does not name this secondary.</exception>
     private async Task RecordInSyncAsync(Attachment equal, CancellationToken token)
     {
         string content = equal.KnowsContent ? lineage!.Record.Current.ToString() : "";
@@ -178,7 +178,8 @@ public sealed partial class PrimaryReplica
                 throw Superseded(serve.Reason);
             case RecordOutcome.OtherSecondary:
                 string named = records.Current!.Secondary is { Length: > 0 } other ? other : "none";
-                throw new ReplicationException(ReplicationFault.WrongState, $"the record names {named} as the secondary, not {secondaryNode}");
+                throw new ReplicationException(
+                    ReplicationFault.WrongState, $"the record names {named} as the secondary, not {secondaryNode}");
         }
     }
 

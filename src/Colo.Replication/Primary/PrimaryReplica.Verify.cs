@@ -8,15 +8,18 @@ namespace Colo.Replication;
 /// sector that only one disk can read is copied from that disk to the other.
 /// </summary>
 /// <remarks>
-/// The first comparison of a range takes no lock, so that no guest write waits for it. A write that is under way may make the two checksums differ.
-/// Each block that seems to differ is therefore compared again while guest writes are kept out of it. Equal checksums need no second look.
+/// The first comparison of a range takes no lock, so that no guest write waits for it. A write that is under way may make the two checksums
+/// differ. Each block that seems to differ is therefore compared again while guest writes are kept out of it. Equal checksums need no
+/// second look.
 /// </remarks>
 public sealed partial class PrimaryReplica
 {
     /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
     private const int VerifyStepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
 
-    /// <summary>A block that a disk cannot read is read in pieces of this size, so that only the unreadable ones are taken from the other disk.</summary>
+    /// <summary>
+    /// A block that a disk cannot read is read in pieces of this size, so that only the unreadable ones are taken from the other disk.
+    /// </summary>
     private const int VerifyGrainBytes = 4096;
 
     /// <summary>A broken connection may end a read of checksums before the replica notices that the secondary is lost.</summary>
@@ -59,7 +62,8 @@ public sealed partial class PrimaryReplica
 
             if (serve.State != ServeState.Replicating || Attached is not { IsReadable: true } attached || outOfSync.InDoubt is not null)
             {
-                throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
+                throw new ReplicationException(
+                    ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
             }
 
             VerifyRun run = new(id, attached, LengthBytes, bytesPerSecond, time);
@@ -74,14 +78,16 @@ public sealed partial class PrimaryReplica
         {
             if (!await CompareAllAsync(run))
             {
-                run.End(VerifyState.NotSupported, $"{run.Secondary.Link.PeerNode} offers no checksums of its disk; it is not an agent, or an older one");
+                run.End(
+                    VerifyState.NotSupported,
+                    $"{run.Secondary.Link.PeerNode} offers no checksums of its disk; it is not an agent, or an older one");
             }
             else if (run.FirstLost is { } lost)
             {
                 run.End(
                     VerifyState.Failed,
-                    $"neither disk can read {run.LostBytes} bytes, the first at offset {lost}. Everything else was compared. Write to this place in the guest "
-                    + "(restore the file that it belongs to)");
+                    $"neither disk can read {run.LostBytes} bytes, the first at offset {lost}. Everything else was compared. "
+                    + "Write to this place in the guest (restore the file that it belongs to)");
             }
             else
             {
@@ -146,7 +152,8 @@ public sealed partial class PrimaryReplica
 
     /// <summary>Reads the checksums of both disks at the same time.</summary>
     /// <returns>The blocks that differ. Null if a disk could not be read.</returns>
-    private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(VerifyRun run, ChecksumDevice ours, IBlockDevice theirs, BlockRange range)
+    private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(
+        VerifyRun run, ChecksumDevice ours, IBlockDevice theirs, BlockRange range)
     {
         // The caller may have been resumed on a thread that answers requests of the guest, which must not compute checksums.
         await Task.Yield();
@@ -261,7 +268,8 @@ public sealed partial class PrimaryReplica
         if (isReadable)
         {
             // Both disks read it now. If the connection for checksums is lost, the next blocks would fail in the same way.
-            throw new ReplicationException(ReplicationFault.Failed, $"the checksums of {block} could not be read, but both disks can read it");
+            throw new ReplicationException(
+                ReplicationFault.Failed, $"the checksums of {block} could not be read, but both disks can read it");
         }
     }
 
@@ -271,7 +279,10 @@ public sealed partial class PrimaryReplica
         if (!run.HasReported)
         {
             run.HasReported = true;
-            errors.Report(ReplicationError.PrimaryDisk, status, $"verify: {grain} of the primary disk cannot be read, and is copied from the secondary: {status}");
+            errors.Report(
+                ReplicationError.PrimaryDisk,
+                status,
+                $"verify: {grain} of the primary disk cannot be read, and is copied from the secondary: {status}");
         }
     }
 
@@ -291,8 +302,8 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that the next
-        // resync copies it.
+        // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that
+        // the next resync copies it.
         ForwardFailed($"verify: {what}: {sent}", sent);
         await UntilNotSuspendedAsync();
         throw Failed(what, sent);

@@ -16,7 +16,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
 
     internal const string OlderCopy =
-        "this is an older copy: it never had the data that was last in sync on both nodes. Was another pool mounted here meanwhile, or a backup restored? "
+        "this is an older copy: it never had the data that was last in sync on both nodes. "
+        + "Was another pool mounted here meanwhile, or a backup restored? "
         + "If no better copy is left, write the volume's UID into the file accept-disk beside the disk, and restart the agent";
 
     private readonly PrimaryReplicaOptions options;
@@ -151,15 +152,22 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         AttachAsync(term, link, mode, token);
 
     /// <summary>Returns when the record says Stale. No further write is acknowledged before that.</summary>
-    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) =>
-        serve.State == ServeState.Replicating && outOfSync.ToRepair is { CountSet: > 0 } failed ? throw new ReplicationException(
-            ReplicationFault.WrongState,
-            $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. It is copied back as soon as the disk accepts writes. "
-            + "If that does not happen, switch over to the secondary")
-        : serve.State is ServeState.Replicating or ServeState.Waiting && lineage is { Record.MayMissWrites: true } ? throw new ReplicationException(
-            ReplicationFault.WrongState,
-            "the primary lost power and is still recovering writes from the secondary. Detach the secondary after that")
-        : DetachAsync(term, token);
+    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default)
+    {
+        if (serve.State == ServeState.Replicating && outOfSync.ToRepair is { CountSet: > 0 } failed)
+        {
+            throw Refused(
+                $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. "
+                + "It is copied back as soon as the disk accepts writes. If that does not happen, switch over to the secondary");
+        }
+
+        if (serve.State is ServeState.Replicating or ServeState.Waiting && lineage is { Record.MayMissWrites: true })
+        {
+            throw Refused("the primary lost power and is still recovering writes from the secondary. Detach the secondary after that");
+        }
+
+        return DetachAsync(term, token);
+    }
 
     /// <summary>
     /// Detaches without the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
@@ -178,7 +186,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Opens the disk for one guest connection. The I/O methods below use a connection that never ends.</summary>
     public IClientDevice OpenClient() => new GuestConnection(this, serve);
 
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => ReadAsync(defaultConnection, offsetBytes, destination);
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        ReadAsync(defaultConnection, offsetBytes, destination);
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         WriteAsync(defaultConnection, offsetBytes, source, flags);
@@ -190,7 +199,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// A discard may leave old bytes or zeroes, which would make the replicas differ. So both disks are zeroed instead. If either cannot
     /// zero fast, the discard does nothing.
     /// </summary>
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => DiscardAsync(defaultConnection, range, flags);
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        DiscardAsync(defaultConnection, range, flags);
 
     public ValueTask<BlockStatus> FlushAsync() => FlushAsync(defaultConnection);
 
@@ -200,7 +210,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public async ValueTask DisposeAsync()
     {
         serve.TryChange(
-            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded, ServeState.Fenced],
+            [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded,
+                ServeState.Fenced],
             ServeState.Closed,
             "closed");
         confirmed.TrySetCanceled(CancellationToken.None);

@@ -32,7 +32,9 @@ public sealed record PrimaryReplicaOptions
     /// <inheritdoc cref="ReplicaLimits.TakeoverTimeout"/>
     public TimeSpan TakeoverTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>False if the secondary is known to be away: a primary that was just promoted records it as Stale and serves at once.</summary>
+    /// <summary>
+    /// False if the secondary is known to be away: a primary that was just promoted records it as Stale and serves at once.
+    /// </summary>
     public bool WaitForSecondary { get; init; } = true;
 
     /// <summary>The first pause between attempts to reach the arbiter. It doubles up to <see cref="ArbiterRetryLast"/>.</summary>

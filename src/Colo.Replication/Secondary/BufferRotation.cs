@@ -175,7 +175,8 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The checkpoint has already succeeded. The files take space until the next process removes them.
-            errors.Report(ReplicationError.MakeEmpty, BlockStatus.IoError, $"the buffers of epoch {old.Pair.Epoch} cannot be removed: {e.Message}");
+            errors.Report(
+                ReplicationError.MakeEmpty, BlockStatus.IoError, $"the buffers of epoch {old.Pair.Epoch} cannot be removed: {e.Message}");
         }
     }
 
@@ -185,7 +186,8 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         {
             throw new ReplicationException(
                 ReplicationFault.Mismatch,
-                $"secondary disk {lengthBytes} bytes, hidden disk {buffers.Hidden.LengthBytes}, active disk {buffers.Active.LengthBytes}: they must be equal");
+                $"secondary disk {lengthBytes} bytes, hidden disk {buffers.Hidden.LengthBytes}, "
+                + $"active disk {buffers.Active.LengthBytes}: they must be equal");
         }
     }
 

@@ -67,7 +67,8 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
         }
     }
 
-    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => view.ReadAsync(buffers, offsetBytes, destination);
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        view.ReadAsync(buffers, offsetBytes, destination);
 
     public async ValueTask<BlockStatus> WriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
     {

@@ -86,7 +86,9 @@ public sealed partial class SecondaryReplica
         if (ForwardFailure is { } failure)
         {
             throw new ReplicationException(
-                ReplicationFault.CheckpointFailed, $"epoch {Epoch} cannot be closed: one of its writes was not applied; {failure}", failure);
+                ReplicationFault.CheckpointFailed,
+                $"epoch {Epoch} cannot be closed: one of its writes was not applied; {failure}",
+                failure);
         }
 
         long closed = Epoch;

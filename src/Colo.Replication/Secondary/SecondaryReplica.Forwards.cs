@@ -77,7 +77,8 @@ public sealed partial class SecondaryReplica
             : ForwardFailed(ReplicationError.SecondaryDisk, status, $"a flush of the secondary disk: {status}");
     }
 
-    internal ValueTask<BlockStatus> GetExtentsAsync(ReplicationTarget target, BlockRange range, IList<BlockExtent> extents, int maxExtents) =>
+    internal ValueTask<BlockStatus> GetExtentsAsync(
+        ReplicationTarget target, BlockRange range, IList<BlockExtent> extents, int maxExtents) =>
         Accepts(target) ? disk.GetExtentsAsync(range, extents, maxExtents) : new(BlockStatus.Shutdown);
 
     /// <summary>Handles a first write to a grain, a held gate, and write-zeroes. Completes synchronously if it can.</summary>
@@ -139,7 +140,9 @@ public sealed partial class SecondaryReplica
             if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryDropCheckpointAsync())
             {
                 return ForwardFailed(
-                    ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({current.AllocatedBytes} bytes): no space for {range}");
+                    ReplicationError.Backup,
+                    BlockStatus.NoSpace,
+                    $"the buffer is full ({current.AllocatedBytes} bytes): no space for {range}");
             }
 
             entered = false;

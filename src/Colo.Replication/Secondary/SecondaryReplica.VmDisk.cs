@@ -112,7 +112,8 @@ public sealed partial class SecondaryReplica
                 replica.gate.Exit();
                 if (!await replica.WaitForSpaceAsync(buffers))
                 {
-                    replica.errors.Report(ReplicationError.ActiveDisk, BlockStatus.NoSpace, $"the buffer is full: no space for {range} in the active disk");
+                    replica.errors.Report(
+                        ReplicationError.ActiveDisk, BlockStatus.NoSpace, $"the buffer is full: no space for {range} in the active disk");
                     return BlockStatus.NoSpace;
                 }
             }

@@ -56,7 +56,8 @@ internal sealed class ArbiterClient(
                     holdsOlderCopy = isOlder && !options.AcceptsOlderCopy;
                     if (isOlder)
                     {
-                        if (holdsOlderCopy || (await UpdateAsync(record, record with { Content = "" }, token)).Outcome == ArbiterOutcome.Unavailable)
+                        if (holdsOlderCopy
+                            || (await UpdateAsync(record, record with { Content = "" }, token)).Outcome == ArbiterOutcome.Unavailable)
                         {
                             await Task.Delay(pause, time, token);
                         }
@@ -139,7 +140,11 @@ internal sealed class ArbiterClient(
 
     /// <param name="secondary">The node that the record must name as secondary. Null accepts any.</param>
     private async Task<RecordOutcome> ChangeAsync(
-        string? secondary, Func<VolumeRecord, bool> isNeeded, Func<VolumeRecord, VolumeRecord> change, CancellationToken token, Func<bool>? isAllowed = null)
+        string? secondary,
+        Func<VolumeRecord, bool> isNeeded,
+        Func<VolumeRecord, VolumeRecord> change,
+        CancellationToken token,
+        Func<bool>? isAllowed = null)
     {
         TimeSpan pollPause = FirstPollPause;
         await mutex.WaitAsync(token);

@@ -4,8 +4,8 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// A read-only device that holds the checksums of another disk: the SHA-256 of its block n is at offset n * 32. A primary reads it over NBD to
-/// compare its own disk with the secondary's.
+/// A read-only device that holds the checksums of another disk: the SHA-256 of its block n is at offset n * 32. A primary reads it over NBD
+/// to compare its own disk with the secondary's.
 /// </summary>
 /// <remarks>Agents of two versions may use it together. Another block size or another checksum needs an export with another name.</remarks>
 /// <param name="disk">Not owned.</param>
@@ -33,7 +33,8 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
     public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
         BlockStatus status = this.CheckRead(offsetBytes, destination.Length);
-        if (status != BlockStatus.Ok || offsetBytes % ChecksumBytes != 0 || destination.Length % ChecksumBytes != 0 || destination.Length > MaxReadBytes)
+        if (status != BlockStatus.Ok || offsetBytes % ChecksumBytes != 0 || destination.Length % ChecksumBytes != 0
+            || destination.Length > MaxReadBytes)
         {
             return BlockStatus.InvalidArgument;
         }
@@ -52,7 +53,8 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         new(BlockStatus.NotPermitted);
 
-    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => new(BlockStatus.NotPermitted);
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        new(BlockStatus.NotPermitted);
 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => new(BlockStatus.NotPermitted);
 

@@ -55,7 +55,8 @@ public sealed class QuorumRequestTests
             return request is { Local: BlockStatus.Ok, Remote: BlockStatus.Ok };
         }
 
-        public void HandleFailedOrLate(QuorumRequest request) => request.Finish(request.Local != BlockStatus.Ok ? request.Local : request.Remote);
+        public void HandleFailedOrLate(QuorumRequest request) =>
+            request.Finish(request.Local != BlockStatus.Ok ? request.Local : request.Remote);
     }
 
     /// <summary>What a disk or a connection answers later, on its own thread.</summary>

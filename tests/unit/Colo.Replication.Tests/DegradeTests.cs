@@ -70,7 +70,8 @@ public sealed class DegradeTests
         Task<BlockStatus> write = pair.Primary.WriteAsync(0, Data).AsTask();
         try
         {
-            await pair.PassTimeUntil(() => pair.Primary.FailoverReason is not null, "the primary reports that another copy should take over");
+            await pair.PassTimeUntil(
+                () => pair.Primary.FailoverReason is not null, "the primary reports that another copy should take over");
             pair.Link.Break("the secondary's agent is restarted");
             int before = pair.Arbiter.Reads;
             await pair.PassTimeUntil(() => pair.Arbiter.Reads >= before + 3, "the primary looks whether the other copy has taken over");
@@ -81,7 +82,8 @@ public sealed class DegradeTests
             disk.SetResult();
         }
 
-        await pair.PassTimeUntil(() => write.IsCompleted && pair.Primary.FailoverReason is null, "the disk answers, so the primary degrades");
+        await pair.PassTimeUntil(
+            () => write.IsCompleted && pair.Primary.FailoverReason is null, "the disk answers, so the primary degrades");
         (await write).ShouldBe(BlockStatus.Ok);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }

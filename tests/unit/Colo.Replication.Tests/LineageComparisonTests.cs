@@ -17,15 +17,18 @@ public sealed class LineageComparisonTests
 
     [Fact]
     public void A_secondary_at_the_base_of_the_map_gets_a_bitmap_resync() =>
-        Verdict(new() { Term = 1, Current = G1, Base = G0, History = [G0] }, new() { Term = 1, Current = G0 }).ShouldBe(LineageVerdict.FromBitmap);
+        Verdict(new() { Term = 1, Current = G1, Base = G0, History = [G0] }, new() { Term = 1, Current = G0 })
+            .ShouldBe(LineageVerdict.FromBitmap);
 
     [Fact]
     public void The_map_is_good_for_every_generation_since_its_base() =>
-        Verdict(new() { Term = 1, Current = G3, Base = G1, History = [G2, G1, G0] }, new() { Term = 1, Current = G2 }).ShouldBe(LineageVerdict.FromBitmap);
+        Verdict(new() { Term = 1, Current = G3, Base = G1, History = [G2, G1, G0] }, new() { Term = 1, Current = G2 })
+            .ShouldBe(LineageVerdict.FromBitmap);
 
     [Fact]
     public void An_older_copy_than_the_base_gets_everything() =>
-        Verdict(new() { Term = 1, Current = G3, Base = G1, History = [G2, G1, G0] }, new() { Term = 1, Current = G0 }).ShouldBe(LineageVerdict.Full);
+        Verdict(new() { Term = 1, Current = G3, Base = G1, History = [G2, G1, G0] }, new() { Term = 1, Current = G0 })
+            .ShouldBe(LineageVerdict.Full);
 
     [Fact]
     public void An_interrupted_resync_resumes_unless_another_primary_started_it()
@@ -51,7 +54,8 @@ public sealed class LineageComparisonTests
         LineageDecision refused = LineageComparison.Compare(primary, alone);
         refused.Verdict.ShouldBe(LineageVerdict.Unrelated);
         refused.Reason.ShouldContain("served alone under term 2");
-        LineageComparison.Compare(primary, alone, new(2)).Verdict.ShouldBe(LineageVerdict.Unrelated, "that was forced before it served alone");
+        LineageComparison.Compare(primary, alone, new(2)).Verdict
+            .ShouldBe(LineageVerdict.Unrelated, "that was forced before it served alone");
         LineageComparison.Compare(primary, alone, new(3)).Verdict.ShouldBe(LineageVerdict.FromBitmap);
     }
 
@@ -77,7 +81,8 @@ public sealed class LineageComparisonTests
     [Fact]
     public void A_secondary_of_unknown_lineage_is_refused_by_name()
     {
-        LineageDecision decision = LineageComparison.Compare(new() { Term = 2, Current = G1, History = [G0] }, new() { Term = 1, Current = G3 });
+        LineageDecision decision =
+            LineageComparison.Compare(new() { Term = 2, Current = G1, History = [G0] }, new() { Term = 1, Current = G3 });
         decision.Verdict.ShouldBe(LineageVerdict.Unrelated);
         decision.Reason.ShouldContain(G3.ToString());
     }
@@ -85,12 +90,14 @@ public sealed class LineageComparisonTests
     [Fact]
     public void A_primary_that_was_restored_to_an_older_generation_does_not_overwrite_a_newer_one()
     {
-        LineageDecision decision = LineageComparison.Compare(new() { Term = 1, Current = G0 }, new() { Term = 1, Current = G1, History = [G0] });
+        LineageDecision decision =
+            LineageComparison.Compare(new() { Term = 1, Current = G0 }, new() { Term = 1, Current = G1, History = [G0] });
         decision.Verdict.ShouldBe(LineageVerdict.Unrelated);
         decision.Reason.ShouldContain("older copy");
     }
 
-    private static LineageVerdict Verdict(LineageRecord primary, LineageRecord secondary) => LineageComparison.Compare(primary, secondary).Verdict;
+    private static LineageVerdict Verdict(LineageRecord primary, LineageRecord secondary) =>
+        LineageComparison.Compare(primary, secondary).Verdict;
 
     private static GenerationId Id(byte number) => new(new Guid(number, 0, 0, new byte[8]));
 }

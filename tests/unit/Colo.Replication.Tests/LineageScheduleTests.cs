@@ -52,7 +52,8 @@ public sealed class LineageScheduleTests
 
             if (primary.Primary.ServeState != ServeState.Replicating)
             {
-                await pair.SyncAsync(primary, secondary, primary.Primary.ServeState == ServeState.Waiting ? AttachMode.Rejoin : AttachMode.Auto);
+                await pair.SyncAsync(
+                    primary, secondary, primary.Primary.ServeState == ServeState.Waiting ? AttachMode.Rejoin : AttachMode.Auto);
             }
 
             primary.Primary.AttachedMode.ShouldNotBe(AttachMode.Full, "a map or a log says what differs, always");
@@ -62,7 +63,12 @@ public sealed class LineageScheduleTests
     }
 
     private static async Task OutageAsync(
-        LineagePair pair, LineagePair.Node primary, LineagePair.Node secondary, Random random, History history, List<Task<BlockStatus>> inFlight,
+        LineagePair pair,
+        LineagePair.Node primary,
+        LineagePair.Node secondary,
+        Random random,
+        History history,
+        List<Task<BlockStatus>> inFlight,
         bool interrupted = false)
     {
         bool dies = random.Next(2) == 0;
@@ -108,7 +114,12 @@ public sealed class LineageScheduleTests
     }
 
     private static async Task PrimaryDiesWhileAloneAsync(
-        LineagePair pair, LineagePair.Node primary, LineagePair.Node secondary, Random random, History history, List<Task<BlockStatus>> inFlight)
+        LineagePair pair,
+        LineagePair.Node primary,
+        LineagePair.Node secondary,
+        Random random,
+        History history,
+        List<Task<BlockStatus>> inFlight)
     {
         await OutageAsync(pair, primary, secondary, random, history, inFlight);
         await PrimaryDiesAsync(pair, primary, random, history);

@@ -319,7 +319,8 @@ public sealed class LineageTests
         await pair.KillAsync(pair.B);
         pair.B.Store.Record = pair.B.Store.Record with { Current = GenerationId.New(), History = [], PeerNode = "" };
         await pair.OpenSecondaryAsync(pair.B);
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
         refused.Message.ShouldContain("nothing in common");
         pair.Link.SentBytes.ShouldBe(0);
@@ -346,7 +347,8 @@ public sealed class LineageTests
         await pair.KillAsync(pair.B);
         pair.B.Store.Record = old;
         await pair.OpenSecondaryAsync(pair.B);
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
         refused.Message.ShouldContain("restored from an old copy");
     }
@@ -367,7 +369,8 @@ public sealed class LineageTests
         pair.B.Store = old;
         disk.CopyTo(pair.B.Disk.Content);
         await pair.OpenSecondaryAsync(pair.B);
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
         refused.Message.ShouldContain("restored from an old copy");
         await pair.SyncAsync(pair.A, pair.B, AttachMode.Full);
@@ -406,7 +409,8 @@ public sealed class LineageTests
         GenerationId former = GenerationId.New();
         await secondary.AcceptAnnouncementAsync(From(former, writes: 15));
 
-        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13)))).Message.ShouldContain("restored from an old copy");
+        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13))))
+            .Message.ShouldContain("restored from an old copy");
         await secondary.AcceptAnnouncementAsync(From(GenerationId.New(), writes: 3));
 
         static LineageAnnouncement From(GenerationId copy, long writes) =>

@@ -53,7 +53,8 @@ public sealed class PrimaryTests
                 if (isLostOnTheWayBack)
                 {
                     pair.Link.ReturnGate = (op, _) =>
-                        op == "write" && Interlocked.Increment(ref forwards) > failAt ? new TaskCompletionSource().Task : Task.CompletedTask;
+                        op == "write" && Interlocked.Increment(ref forwards) > failAt ? new TaskCompletionSource().Task
+                        : Task.CompletedTask;
                 }
                 else
                 {
@@ -186,7 +187,8 @@ public sealed class PrimaryTests
         await pair.PassTimeUntil(() => reads.Count >= 10, "five attempts");
 
         (reads.ElementAt(8) - reads.First()).ShouldBeGreaterThanOrEqualTo(TimeSpan.FromSeconds(1 + 2 + 4 + 8));
-        pair.Primary.ResyncProgress!.Failure.ShouldNotBeNull().ShouldContain("4096 bytes at offset 131072 of the primary's disk cannot be read");
+        pair.Primary.ResyncProgress!.Failure.ShouldNotBeNull()
+            .ShouldContain("4096 bytes at offset 131072 of the primary's disk cannot be read");
         pair.Primary.GetError(One)!.Number.ShouldBe(ReplicationError.PrimaryDisk);
         pair.Primary.ServeState.ShouldBe(ServeState.Replicating);
         pair.SecondaryDisk.Content.ShouldHold(192 << 10, 4096, 0x11);
@@ -353,7 +355,11 @@ public sealed class PrimaryTests
     {
         MemoryArbiter arbiter = new(new VolumeRecord(Uid.Value, One.Value, PrimaryNode, SecondaryNode, SecondaryState.Stale, 1));
         await using PrimaryReplica primary = await PrimaryReplica.OpenAsync(
-            new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One }, local, arbiter, new MemoryTermStore(), new FakeTimeProvider(),
+            new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One },
+            local,
+            arbiter,
+            new MemoryTermStore(),
+            new FakeTimeProvider(),
             lineage: lineage);
         await primary.StartAsync(One, new InstantLink(remote), AttachMode.None);
         byte[] data = new byte[4096];
@@ -484,7 +490,8 @@ public sealed class PrimaryTests
         public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             disk.WriteAsync(offsetBytes, source, flags);
 
-        public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => disk.WriteZeroesAsync(range);
+        public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            disk.WriteZeroesAsync(range);
 
         public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => disk.DiscardAsync(range);
 

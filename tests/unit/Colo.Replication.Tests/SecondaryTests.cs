@@ -255,7 +255,8 @@ public sealed class SecondaryTests
         pair.SecondaryTerms.Stored.ShouldBe(new Term(3));
         await old.WriteAsync(0, 4096, 0x33, BlockStatus.Shutdown);
         (await old.FlushAsync()).ShouldBe(BlockStatus.Shutdown);
-        (await Should.ThrowAsync<StaleTermException>(async () => await pair.Secondary.CheckpointAsync(new Term(2)))).Seen.ShouldBe(new Term(3));
+        (await Should.ThrowAsync<StaleTermException>(async () => await pair.Secondary.CheckpointAsync(new Term(2))))
+            .Seen.ShouldBe(new Term(3));
         Should.Throw<StaleTermException>(() => pair.Secondary.OpenTarget(One));
         Should.Throw<StaleTermException>(() => pair.Secondary.GetError(One));
         await Should.ThrowAsync<StaleTermException>(async () => await pair.OpenSecondaryAsync(pair.Epochs.Reopen(), term: One));
@@ -334,7 +335,9 @@ public sealed class SecondaryTests
         // The write may wait for the committer, which may be at the same place.
         byte[] written = [.. Enumerable.Repeat((byte)0xff, 4096)];
         await Eventually.TrueAsync(
-            async () => await pair.Secondary.PromotedDisk.ReadAsync(4096, written) == BlockStatus.Ok && !written.AsSpan().ContainsAnyExcept((byte)0), "it is written");
+            async () => await pair.Secondary.PromotedDisk.ReadAsync(4096, written) == BlockStatus.Ok
+                && !written.AsSpan().ContainsAnyExcept((byte)0),
+            "it is written");
         flush.IsCompleted.ShouldBeFalse("the disk is a mixture until the commit has ended");
         durable.IsCompleted.ShouldBeFalse("the disk is a mixture until the commit has ended");
 
@@ -375,7 +378,8 @@ public sealed class SecondaryTests
         await using Pair pair = await RunningAsync(fill: 0x01);
         await pair.Primary.WriteAsync(0, 4096, 0x22);
         pair.Epochs.Lost = pair.Secondary.Epoch + 1;
-        (await Should.ThrowAsync<ReplicationException>(async () => await pair.Secondary.CheckpointAsync(One))).Message.ShouldContain("a buffer is gone");
+        (await Should.ThrowAsync<ReplicationException>(async () => await pair.Secondary.CheckpointAsync(One)))
+            .Message.ShouldContain("a buffer is gone");
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x01);
         await pair.Secondary.CheckpointAsync(One);
         await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x22);

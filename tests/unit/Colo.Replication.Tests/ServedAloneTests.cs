@@ -36,7 +36,8 @@ public sealed class ServedAloneTests
             return;
         }
 
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.B, pair.A, AttachMode.Auto));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.B, pair.A, AttachMode.Auto));
         refused.Fault.ShouldBe(ReplicationFault.Unrelated);
         refused.Message.ShouldStartWith("a is refused: it served alone");
         pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
@@ -62,7 +63,11 @@ public sealed class ServedAloneTests
         pair.B.Epochs = new(LineagePair.LengthBytes);
         await pair.OpenSecondaryAsync(pair.B);
         await pair.AttachAsync(
-            pair.A, pair.B, AttachMode.Auto, link => link.Gate = (op, offset) => op == "write" && offset >= Held ? Task.Delay(Timeout.InfiniteTimeSpan) : Task.CompletedTask);
+            pair.A,
+            pair.B,
+            AttachMode.Auto,
+            link =>
+                link.Gate = (op, offset) => op == "write" && offset >= Held ? Task.Delay(Timeout.InfiniteTimeSpan) : Task.CompletedTask);
         await Eventually.TrueAsync(() => pair.A.Primary.BytesOutOfSync < Written, "what was copied is not marked any more");
         await pair.CloseAsync(pair.A);
 

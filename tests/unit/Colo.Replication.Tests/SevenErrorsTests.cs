@@ -49,7 +49,8 @@ public sealed class SevenErrorsTests
         await using Pair pair = await RunningAsync();
         pair.PrimaryDisk.Fault = (_, _) => BlockStatus.IoError;
         await pair.Primary.WriteAsync(0, 4096, 0x22, BlockStatus.IoError);
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.DetachSecondaryAsync(One));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.DetachSecondaryAsync(One));
         refused.Message.ShouldContain("only the secondary has the content of 4096 bytes");
         pair.PrimaryDisk.Fault = null;
         await pair.Primary.WriteAsync(0, 4096, 0x33);
@@ -102,7 +103,8 @@ public sealed class SevenErrorsTests
         pair.Primary.GetError(One)!.Number.ShouldBe(ReplicationError.PrimaryDisk);
 
         // The secondary has the only readable copy, so it stays until the disk accepts the sector again.
-        ReplicationException refused = await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.DetachSecondaryAsync(One));
+        ReplicationException refused =
+            await Should.ThrowAsync<ReplicationException>(async () => await pair.Primary.DetachSecondaryAsync(One));
         refused.Message.ShouldContain("only the secondary has the content of 4096 bytes");
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
         pair.PrimaryDisk.Fault = null;
@@ -240,7 +242,8 @@ public sealed class SevenErrorsTests
     public async Task Error_6_if_the_buffers_cannot_be_emptied_at_start()
     {
         await using Pair pair = await OpenAsync(
-            prepare: p => p.Epochs.OnPrepared = (hidden, _) => hidden.Fault = (op, _) => op == "empty" ? BlockStatus.IoError : BlockStatus.Ok);
+            prepare: p =>
+                p.Epochs.OnPrepared = (hidden, _) => hidden.Fault = (op, _) => op == "empty" ? BlockStatus.IoError : BlockStatus.Ok);
         (await Should.ThrowAsync<ReplicationException>(async () => await pair.Secondary.StartAsync(One, filling: false)))
             .Error!.Number.ShouldBe(ReplicationError.MakeEmpty);
         pair.Secondary.State.ShouldBe(ReplicationState.None);
@@ -301,7 +304,8 @@ public sealed class SevenErrorsTests
         pair.SecondaryDisk.Fault = null;
         MemoryDisk copy = new(1 << 20);
         await pair.PassTimeUntil(() => pair.Secondary.State == ReplicationState.Done, "the commit is repeated");
-        await promoted.AttachSecondaryAsync(One.Next(), new LoopLink(copy, PrimaryNode) { CheckpointCall = _ => new(BlockStatus.Ok) }, AttachMode.Full);
+        await promoted.AttachSecondaryAsync(
+            One.Next(), new LoopLink(copy, PrimaryNode) { CheckpointCall = _ => new(BlockStatus.Ok) }, AttachMode.Full);
 
         (await promoted.ResyncCompletion).ShouldBeTrue(promoted.ResyncProgress?.Failure);
         copy.Content.ShouldHold(0, 1 << 20, 0x01);

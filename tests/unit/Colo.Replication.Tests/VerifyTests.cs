@@ -257,7 +257,8 @@ public sealed class VerifyTests
         private readonly Task all;
         private long count;
 
-        public Writers(IBlockDevice disk, int hotBytes) => all = Task.WhenAll(Enumerable.Range(1, 4).Select(i => Task.Run(() => WriteAsync(disk, hotBytes, i))));
+        public Writers(IBlockDevice disk, int hotBytes) =>
+            all = Task.WhenAll(Enumerable.Range(1, 4).Select(i => Task.Run(() => WriteAsync(disk, hotBytes, i))));
 
         public long Count => Interlocked.Read(ref count);
 

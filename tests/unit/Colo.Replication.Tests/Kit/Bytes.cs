@@ -5,7 +5,8 @@ namespace Colo.Replication.Tests.Kit;
 /// <summary>Reads and writes patterns; comparisons name the first byte that differs.</summary>
 internal static class Bytes
 {
-    public static async Task WriteAsync(this IBlockDevice device, long offset, int length, byte pattern, BlockStatus expected = BlockStatus.Ok) =>
+    public static async Task WriteAsync(
+        this IBlockDevice device, long offset, int length, byte pattern, BlockStatus expected = BlockStatus.Ok) =>
         (await device.WriteAsync(offset, Enumerable.Repeat(pattern, length).ToArray())).ShouldBe(expected);
 
     public static async Task<byte[]> ReadAsync(this IBlockDevice device, long offset, int length)

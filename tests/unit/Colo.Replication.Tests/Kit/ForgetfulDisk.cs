@@ -41,7 +41,8 @@ public sealed class ForgetfulDisk : IBlockDevice
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         disk.WriteAsync(offsetBytes, source, flags);
 
-    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => disk.WriteZeroesAsync(range, flags);
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        disk.WriteZeroesAsync(range, flags);
 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => disk.DiscardAsync(range, flags);
 

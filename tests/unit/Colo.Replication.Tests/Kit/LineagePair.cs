@@ -104,7 +104,8 @@ public sealed class LineagePair : IAsyncDisposable
     }
 
     public LoopLink NewLink(Node to) =>
-        Link = new LoopLink(to.Secondary.OpenTarget(ArbiterTerm), to.Name) { Peer = to.Secondary, Checksums = new ChecksumDevice(to.Device) };
+        Link =
+            new LoopLink(to.Secondary.OpenTarget(ArbiterTerm), to.Name) { Peer = to.Secondary, Checksums = new ChecksumDevice(to.Device) };
 
     public async Task AttachAsync(Node from, Node to, AttachMode mode, Action<LoopLink>? before = null)
     {
@@ -124,7 +125,8 @@ public sealed class LineagePair : IAsyncDisposable
 
     public void LoseLink() => Link.Break("cut");
 
-    public async Task DegradedAsync(Node node) => await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
+    public async Task DegradedAsync(Node node) =>
+        await Eventually.TrueAsync(() => node.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
 
     /// <summary>Simulates SIGKILL. Writes to the lineage's files survive, but there is no clean shutdown.</summary>
     public async Task KillAsync(Node node, bool withMachine = false)
