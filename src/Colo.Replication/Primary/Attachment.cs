@@ -13,7 +13,7 @@ public enum AttachMode
 
     /// <summary>
     /// After a crash of a primary whose record says InSync. The primary copies from the secondary what may differ, while it serves. See
-    /// README.md, "After a crash of the primary".
+    /// RECOVERY.md, "The primary crashes".
     /// </summary>
     Recopy,
 

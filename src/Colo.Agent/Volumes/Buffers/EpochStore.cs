@@ -12,7 +12,7 @@ namespace Colo.Agent.Volumes;
 /// checkpoint. The file "epoch" names the current pair. The buffers survive a restart of the agent, but not a reboot. After a reboot only
 /// the record of a completed failover stays valid.
 /// </summary>
-public sealed class EpochStore : ICheckpointBuffers
+public sealed class EpochStore : IBufferStore
 {
     private const string RecordName = "epoch";
     private const string RecordKind = "epoch";

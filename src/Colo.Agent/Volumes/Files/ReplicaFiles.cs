@@ -104,7 +104,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public StoredReplica Closed(StoredReplica state) => DiskIdentityCheck.Closed(this, state);
 
-    public ICheckpointBuffers Buffers(ReplicaSpec spec)
+    public IBufferStore Buffers(ReplicaSpec spec)
     {
         BufferMedium medium = MediumFor(spec);
 

@@ -50,7 +50,7 @@ public interface IReplicaFiles
     /// <summary>Returns the state to store after a clean close.</summary>
     StoredReplica Closed(StoredReplica state);
 
-    ICheckpointBuffers Buffers(ReplicaSpec spec);
+    IBufferStore Buffers(ReplicaSpec spec);
 
     Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes);
 
@@ -77,7 +77,7 @@ public interface IReplicaStateFile
 }
 
 /// <summary>The buffers of a secondary, and the record that says which pair is in use.</summary>
-public interface ICheckpointBuffers : IEpochStore
+public interface IBufferStore : IEpochStore
 {
     EpochRecord Read();
 

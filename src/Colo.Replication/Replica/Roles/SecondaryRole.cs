@@ -174,7 +174,7 @@ public sealed class SecondaryRole
         IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage)
     {
         ReplicaSpec spec = metadata.Current.Spec;
-        ICheckpointBuffers epochs = files.Buffers(spec);
+        IBufferStore epochs = files.Buffers(spec);
         EpochPhase phase = epochs.Read().Phase;
         bool latest = spec.RecoveryPoint == RecoveryPoint.LatestWrite;
         ILocalDisk disk = files.OpenDisk(spec);

@@ -65,7 +65,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public StoredReplica Closed(StoredReplica state) => state with { Clean = true };
 
-    public ICheckpointBuffers Buffers(ReplicaSpec spec) =>
+    public IBufferStore Buffers(ReplicaSpec spec) =>
         parts.Mutant.Wrap(new SimEpochStore(parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife, parts.Profile.DiskBytes, parts.World.DiskDice(Machine)), parts);
 
     public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>

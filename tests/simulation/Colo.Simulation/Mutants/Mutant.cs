@@ -42,7 +42,7 @@ internal class Mutant
 
     public virtual IBlockDevice Wrap(IBlockDevice disk, Role role, AgentParts parts) => disk;
 
-    public virtual ICheckpointBuffers Wrap(ICheckpointBuffers epochs, AgentParts parts) => epochs;
+    public virtual IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => epochs;
 
     public virtual ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => lineage;
 

@@ -142,7 +142,7 @@ internal static class Planted
 
     private sealed class OnEpochs(Func<EpochOverlays, EpochOverlays> plant) : Mutant
     {
-        public override ICheckpointBuffers Wrap(ICheckpointBuffers epochs, AgentParts parts) => new WrappedEpochs(epochs, plant);
+        public override IBufferStore Wrap(IBufferStore epochs, AgentParts parts) => new WrappedEpochs(epochs, plant);
     }
 
     private sealed class OnLineage(Func<ILineageStore, AgentParts, ILineageStore> plant) : Mutant

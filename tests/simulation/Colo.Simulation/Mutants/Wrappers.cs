@@ -64,7 +64,7 @@ internal abstract class WrappedOverlay(IOverlayDevice inner) : WrappedDevice(inn
 }
 
 /// <summary>Both overlays of each pair, wrapped.</summary>
-internal sealed class WrappedEpochs(ICheckpointBuffers inner, Func<EpochOverlays, EpochOverlays> wrap) : ICheckpointBuffers
+internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, EpochOverlays> wrap) : IBufferStore
 {
     public EpochRecord Read() => inner.Read();
 

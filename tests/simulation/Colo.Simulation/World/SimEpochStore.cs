@@ -40,7 +40,7 @@ internal sealed class BufferMemory
 }
 
 /// <summary>As the agent's EpochStore, on <see cref="BufferMemory"/>.</summary>
-internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Medium? disk, string boot, long lengthBytes, Dice dice) : ICheckpointBuffers
+internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Medium? disk, string boot, long lengthBytes, Dice dice) : IBufferStore
 {
     public EpochRecord Read() =>
         memory.IsRotten ? throw new StateFileException(StateFileError.Torn, "epoch", "its checksum is wrong")
