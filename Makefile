@@ -62,9 +62,10 @@ e2e: ## Run scenarios on a three-node cluster on this machine (root)
 bench: deps build ## Compare the speed with QEMU, qemu-nbd and nbdkit
 	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
 
-crds: build ## Write crds/ from the classes (a test fails where they differ)
+crds: build ## Generate the CRD, its copy in the chart and docs/api.md from src/Colo.Contracts
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd >crds/colo.dev_replicatedvolumes.yaml
-	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --without-rules >crds/without-rules/colo.dev_replicatedvolumes.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --markdown >docs/api.md
+	@cp crds/colo.dev_replicatedvolumes.yaml charts/colo-operator/files/crds/
 
 format: ## Format the code
 	@dotnet format ColoOperator.sln

@@ -53,8 +53,10 @@ load_images() {
 # The chart as it is, but for where the images are, for a deletion that does not wait five minutes for a dead node, and for the admission policies:
 # this Kubernetes is too old for them.
 install_chart() {
+  # Kubernetes 1.20 does not know the CEL rules of the CRD. Without validation, it drops them.
   in_cluster "$COLO_PROGRAMS/helm" install "$release" charts/colo-operator --kubeconfig "$COLO_STATE/admin.kubeconfig" \
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
+    --disable-openapi-validation --server-side=false \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s --set admissionPolicy.enabled=false >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null

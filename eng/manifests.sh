@@ -23,9 +23,7 @@ render() {
 }
 
 main() {
-  mkdir -p "$root/$chart/files/crds/without-rules"
   cp crds/colo.dev_replicatedvolumes.yaml "$root/$chart/files/crds/"
-  cp crds/without-rules/colo.dev_replicatedvolumes.yaml "$root/$chart/files/crds/without-rules/"
   render serviceaccounts.yaml rbac/serviceaccounts.yaml
   render rbac-operator.yaml rbac/operator.yaml --set tls.mode=certManager
   render rbac-agent.yaml rbac/agent.yaml --set tls.mode=certManager

@@ -6,23 +6,23 @@ using System.Text.Json.Serialization;
 namespace Colo.Contracts;
 
 /// <summary>
-/// A number of bytes as Kubernetes writes quantities: <c>20Gi</c>, <c>512Mi</c>, <c>1.5G</c>, <c>4096</c>. It prints itself in the
-/// shortest exact form. Never negative; always whole bytes, a fraction of one is rounded up as Kubernetes does.
+/// A non-negative number of bytes in the notation of Kubernetes: <c>20Gi</c>, <c>1.5G</c>, <c>4096</c>. A fraction of a byte is rounded
+/// up, as in Kubernetes.
 /// </summary>
 [JsonConverter(typeof(ByteQuantityJsonConverter))]
-public readonly record struct ByteQuantity : IComparable<ByteQuantity>
+public readonly record struct ByteQuantity : IComparable<ByteQuantity>, IComparable
 {
     public const string Allowed = "a whole number of bytes, or a number with Ki, Mi, Gi, Ti, Pi, k, M, G, T or P, such as 20Gi";
 
     /// <summary>
-    /// What the CRD takes where people write one. All of it fits 63 bits, so that <see cref="TryParse"/> can read whatever an API server
-    /// stored: an object that it could not read would be in the operator's way for ever.
+    /// The pattern for the CRD. Every match fits 63 bits, so <see cref="TryParse"/> can read any value that the API server stores. The
+    /// operator could never process an object that it cannot read.
     /// </summary>
     public const string Pattern =
         @"^([0-9]{1,18}|[0-9]{1,15}(\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\.[0-9]{1,9})?(Gi|G)"
         + @"|[0-9]{1,6}(\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\.[0-9]{1,9})?(Pi|P))$";
 
-    /// <summary>The most that a bare number in JSON may be: a power of two, for whoever reads it as a floating-point number on the way.</summary>
+    /// <summary>Maximum of a JSON number. It is a power of two, so that tools that read it as a float do not change it.</summary>
     public const long MaxPlainBytes = 1L << 59;
 
     // Longest suffix first: "Ki" must not be read as an unknown "i" behind "K".
@@ -52,7 +52,6 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>
 
     public static ByteQuantity FromGibibytes(long gibibytes) => new(checked(gibibytes << 30));
 
-    /// <summary>False for anything that is not <see cref="Allowed"/>, or does not fit 63 bits.</summary>
     public static bool TryParse([NotNullWhen(true)] string? text, out ByteQuantity quantity)
     {
         quantity = default;
@@ -85,6 +84,8 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>
 
     public int CompareTo(ByteQuantity other) => Bytes.CompareTo(other.Bytes);
 
+    int IComparable.CompareTo(object? obj) => obj is null ? 1 : CompareTo((ByteQuantity)obj);
+
     public override string ToString()
     {
         (string Suffix, long Factor) best = ("", 1);
@@ -99,7 +100,7 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>
         return (Bytes / best.Factor).ToString(CultureInfo.InvariantCulture) + best.Suffix;
     }
 
-    /// <summary>Rounded for people: <c>1.4 GiB</c>.</summary>
+    /// <summary>Rounds for display: <c>1.4 GiB</c>.</summary>
     public string ToDisplayString()
     {
         string[] units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
@@ -119,7 +120,7 @@ internal sealed class ByteQuantityJsonConverter : JsonConverter<ByteQuantity>
 {
     public override ByteQuantity Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
     {
-        // The API server hands quantities back as it got them: a string, or a bare number.
+        // The API server returns a quantity as it was given, either as a string or as a number.
         string? text = reader.TokenType == JsonTokenType.Number
             ? reader.GetInt64().ToString(CultureInfo.InvariantCulture)
             : reader.GetString();

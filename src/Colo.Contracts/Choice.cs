@@ -1,15 +1,16 @@
 namespace Colo.Contracts;
 
-/// <summary>The enums of the protocol are also the choices of a spec and the states of a status. "Unspecified" is only for the protocol.</summary>
+/// <summary>Lists and parses the protocol's enums for users. It hides "Unspecified", which only the protocol needs.</summary>
 public static class Choice
 {
     private const string Unspecified = "Unspecified";
 
-    /// <summary>The names that a person may give, in the order of their definition.</summary>
     public static IReadOnlyList<string> Names<T>()
-        where T : struct, Enum => [.. Enum.GetNames<T>().Where(n => n != Unspecified)];
+        where T : struct, Enum => Names(typeof(T));
 
-    /// <summary>Finds the value of exactly this name. Null: there is none.</summary>
+    public static IReadOnlyList<string> Names(Type type) => [.. Enum.GetNames(type).Where(n => n != Unspecified)];
+
+    /// <summary>Returns the value with exactly this name, or null.</summary>
     public static T? Parse<T>(string name)
         where T : struct, Enum => Names<T>().Contains(name, StringComparer.Ordinal) ? Enum.Parse<T>(name) : null;
 

@@ -6,23 +6,20 @@ using System.Text.Json.Serialization;
 
 namespace Colo.Contracts;
 
-/// <summary>
-/// A length of time as Kubernetes writes it (Go's time.ParseDuration, without sign): <c>30s</c>, <c>1h30m</c>, <c>500ms</c>,
-/// <c>0</c>. Never negative.
-/// </summary>
+/// <summary>A non-negative duration in the notation of Go's time.ParseDuration: <c>30s</c>, <c>1h30m</c>, <c>500ms</c>.</summary>
 [JsonConverter(typeof(DurationJsonConverter))]
-public readonly record struct Duration : IComparable<Duration>
+public readonly record struct Duration : IComparable<Duration>, IComparable
 {
     public const string Allowed = "a number with h, m, s or ms, or several of them, such as 30s, 500ms or 1h30m";
 
     /// <summary>
-    /// What the CRD takes where people write one. All of it is under <see cref="Longest"/>, so that <see cref="TryParse"/> can read
-    /// whatever an API server stored.
+    /// The pattern for the CRD. Every match is below <see cref="Longest"/>, so <see cref="TryParse"/> can read any value that the API
+    /// server stores.
     /// </summary>
     public const string Pattern =
         @"^(0|([0-9]{1,5}(\.[0-9]{1,6})?h|[0-9]{1,7}(\.[0-9]{1,6})?m|[0-9]{1,9}(\.[0-9]{1,6})?s|[0-9]{1,12}(\.[0-9]{1,6})?ms){1,4})$";
 
-    /// <summary>Far above any sensible setting; keeps sums of durations inside a TimeSpan.</summary>
+    /// <summary>This limit keeps sums of durations within a TimeSpan.</summary>
     private static readonly TimeSpan Longest = TimeSpan.FromDays(200 * 365);
 
     public Duration(TimeSpan value)
@@ -45,7 +42,6 @@ public readonly record struct Duration : IComparable<Duration>
 
     public static Duration FromSeconds(double seconds) => new(TimeSpan.FromSeconds(seconds));
 
-    /// <summary>False for anything that is not <see cref="Allowed"/>, or is longer than 200 years.</summary>
     public static bool TryParse([NotNullWhen(true)] string? text, out Duration duration)
     {
         duration = default;
@@ -83,8 +79,10 @@ public readonly record struct Duration : IComparable<Duration>
                 "ms" => 1,
                 _ => null,
             };
-            if (factor is not { } unit || !decimal.TryParse(text.AsSpan(at, numberEnd - at), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal number) ||
-                number > (decimal)Longest.TotalMilliseconds)
+            ReadOnlySpan<char> digits = text.AsSpan(at, numberEnd - at);
+            if (factor is not { } unit
+                || !decimal.TryParse(digits, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out decimal number)
+                || number > (decimal)Longest.TotalMilliseconds)
             {
                 return false;
             }
@@ -103,6 +101,8 @@ public readonly record struct Duration : IComparable<Duration>
     }
 
     public int CompareTo(Duration other) => Value.CompareTo(other.Value);
+
+    int IComparable.CompareTo(object? obj) => obj is null ? 1 : CompareTo((Duration)obj);
 
     public override string ToString()
     {

@@ -2,45 +2,51 @@ using System.Text.Json.Serialization;
 
 namespace Colo.Contracts;
 
-/// <summary>What a person asks of a volume. Defaults stand here and nowhere else.</summary>
+// This file defines the fields of the spec. The initial value of a property is its default, its attributes are its limits, and its summary
+// is its description in `kubectl explain` and docs/api.md. Run `make crds` after a change.
+
+/// <summary>Desired state of a volume.</summary>
 public sealed record ReplicatedVolumeSpec
 {
-    /// <summary>Size of the disk, a multiple of 4Ki. This version cannot change it.</summary>
+    /// <summary>Size of the disk, such as 20Gi.</summary>
+    [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 
-    /// <summary>How much of the VM survives the death of its node.</summary>
+    /// <summary>How much of the VM survives the loss of its node.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
-    /// <summary>Where each node keeps its copy: a pool that both nodes are configured with. It cannot be changed.</summary>
+    /// <summary>Name of the storage pool that holds the replica on each node.</summary>
+    [Immutable]
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
     public string StoragePool { get; init; } = "default";
 
-    /// <summary>Which nodes hold the two copies.</summary>
+    /// <summary>Selects the nodes for the two replicas.</summary>
     public PlacementSpec Placement { get; init; } = new();
 
-    /// <summary>Where the secondary keeps what came since the last checkpoint, and how much of it there may be.</summary>
+    /// <summary>The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint.</summary>
     public BufferSpec Buffer { get; init; } = new();
 
-    /// <summary>When the secondary's disk is brought to the primary's state.</summary>
+    /// <summary>A checkpoint is a state of the disk to which a failover can return.</summary>
     public CheckpointSpec Checkpoint { get; init; } = new();
 
-    /// <summary>What happens when the primary's node is lost.</summary>
+    /// <summary>What the operator does if a node is lost.</summary>
     public FailoverSpec Failover { get; init; } = new();
 
-    /// <summary>How a copy that fell behind is brought up to date.</summary>
+    /// <summary>A resync copies the blocks that the secondary lacks from the primary.</summary>
     public ResyncSpec Resync { get; init; } = new();
 
-    /// <summary>How the two copies are compared with each other.</summary>
+    /// <summary>A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.</summary>
     public VerifySpec Verify { get; init; } = new();
 
-    /// <summary>What a new volume is filled from. Not supported by this version: a new volume is empty.</summary>
+    /// <summary>Initial content of a new volume.</summary>
     public SourceSpec Source { get; init; } = new();
 
-    /// <summary>The recovery point that applies where the spec names none: a mode that saves VM state goes back to that state.</summary>
+    /// <summary>The recovery point with its default. A mode that saves VM state returns to the disk of that state.</summary>
     [JsonIgnore]
     public RecoveryPoint EffectiveRecoveryPoint =>
         Failover.RecoveryPoint ?? (Mode == VolumeMode.HighAvailability ? RecoveryPoint.LatestWrite : RecoveryPoint.LastCheckpoint);
 
-    /// <summary>Between two checkpoints; zero: only when asked for. Null: the volume takes none.</summary>
+    /// <summary>The checkpoint interval with its default. Zero means only on request. Null means no checkpoints.</summary>
     [JsonIgnore]
     public TimeSpan? EffectiveCheckpointInterval =>
         Checkpoint.Interval?.Value ?? (EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint ? CheckpointSpec.DefaultInterval : null);
@@ -60,27 +66,37 @@ public enum VolumeMode
 
 public sealed record PlacementSpec
 {
-    /// <summary>The label of nodes whose values differ between the two copies: a host, a zone.</summary>
+    private const string LabelKeyPattern = @"^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$";
+    private const string NodePattern = @"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$";
+
+    /// <summary>The node label whose value must differ between the two nodes, such as topology.kubernetes.io/zone.</summary>
+    [Text(317, Pattern = LabelKeyPattern, Allowed = "a label key")]
     public string TopologyKey { get; init; } = "kubernetes.io/hostname";
 
-    /// <summary>Labels that both nodes have.</summary>
+    /// <summary>Labels that both nodes must have.</summary>
+    [Map(maxEntries: 64, maxValueLength: 63)]
     public IReadOnlyDictionary<string, string> NodeSelector { get; init; } = new Dictionary<string, string>(StringComparer.Ordinal);
 
-    /// <summary>The node for the primary. Empty: the operator chooses. If the node exists but cannot take the volume, the operator chooses another one. If no node has
-    /// this name, the volume is not placed. If it is changed to the node of the secondary, the operator switches the volume over.</summary>
+    /// <summary>
+    /// The node for the primary. If it is empty, or the node cannot take the volume, the operator chooses a node. If no node has this name,
+    /// the volume is not placed. If you change it to the node of the secondary, the operator switches the volume over.
+    /// </summary>
+    [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string PrimaryNode { get; init; } = "";
 
-    /// <summary>The node for the secondary. Empty: the operator chooses. The operator considers it when it places a copy. A change alone moves nothing.</summary>
+    /// <summary>The node for a new secondary. If it is empty, the operator chooses a node. A change does not move a replica.</summary>
+    [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string SecondaryNode { get; init; } = "";
 }
 
-/// <summary>Where the secondary keeps the hidden and the active disk, and how much of it there may be.</summary>
 public sealed record BufferSpec
 {
-    /// <summary>What the buffer is kept in.</summary>
+    /// <summary>Storage medium of the buffer.</summary>
     public BufferMedium Medium { get; init; } = BufferMedium.Memory;
 
-    /// <summary>The most that the buffer may take on the secondary's node, 4Mi to 64Gi.</summary>
+    /// <summary>Maximum size of the buffer on the secondary's node.</summary>
+    [Bounds(Min = "4Mi")] // A smaller buffer would be filled by its own metadata.
+    [Bounds(Max = "64Gi", ForNewVolumes = true)] // One volume must not claim all the memory or the whole pool of a node.
     public ByteQuantity SizeLimit { get; init; } = ByteQuantity.FromGibibytes(2);
 
     /// <summary>What happens when the buffer reaches its limit.</summary>
@@ -89,75 +105,89 @@ public sealed record BufferSpec
 
 public sealed record CheckpointSpec
 {
-    /// <summary>A compromise for volumes that go back to a checkpoint: what a failover loses, and how often the guest's filesystems are disturbed.</summary>
+    /// <summary>A compromise between how much a failover loses and how often the guest's filesystems are frozen.</summary>
     internal static readonly TimeSpan DefaultInterval = TimeSpan.FromSeconds(30);
 
-    /// <summary>Time between checkpoints, at least 100ms. 0s: only when asked for, and under buffer pressure. Left out: 30s if a failover gives the last checkpoint; otherwise the volume takes none and needs no buffer.</summary>
+    /// <summary>
+    /// Time between checkpoints. A nearly full buffer can cause one earlier. The default is 30s if the recovery point is LastCheckpoint.
+    /// Otherwise a volume without this field takes no checkpoints and needs no buffer.
+    /// </summary>
+    [Bounds(Min = "100ms", Zero = "only on request")]
     public Duration? Interval { get; init; }
 
-    /// <summary>Who brings the guest's filesystems to rest around a checkpoint.</summary>
+    /// <summary>Whether the guest's filesystems are frozen during a checkpoint.</summary>
     public QuiesceMode Quiesce { get; init; } = QuiesceMode.None;
 }
 
 public enum QuiesceMode
 {
-    /// <summary>Nobody: the checkpoint is what a power loss would leave.</summary>
+    /// <summary>They are not frozen. The checkpoint is crash-consistent.</summary>
     None,
 
-    /// <summary>The guest's agent freezes its filesystems around a checkpoint.</summary>
+    /// <summary>The QEMU guest agent freezes them.</summary>
     GuestAgent,
 }
 
 public sealed record FailoverSpec
 {
-    /// <summary>Who decides on a failover.</summary>
+    /// <summary>Who starts a failover.</summary>
     public FailoverMode Policy { get; init; } = FailoverMode.Automatic;
 
-    /// <summary>Which state the surviving copy is taken over in. Left out: LatestWrite in mode HighAvailability, else LastCheckpoint.</summary>
+    /// <summary>
+    /// State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes.
+    /// </summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 
-    /// <summary>How long an agent must have been silent, by the observer's own clock, before a failover is tried: 500ms to 5m.</summary>
+    /// <summary>How long the primary's agent must be unreachable, by the operator's clock, before a failover starts.</summary>
+    [Bounds(Min = "500ms", Max = "5m")]
     public Duration HeartbeatTimeout { get; init; } = Duration.FromSeconds(3);
 
-    /// <summary>How long the node of the second copy may stay away before the copy is rebuilt on another node: 30s or more, 0 for never.
-    /// If it returns earlier, only changed blocks are copied.</summary>
+    /// <summary>
+    /// How long the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns
+    /// earlier, only changed blocks are copied.
+    /// </summary>
+    [Bounds(Min = "30s", Zero = "never")] // A restart of an agent must not cause a full copy.
     public Duration ReplaceAfter { get; init; } = new(TimeSpan.FromMinutes(10));
 }
 
 public enum FailoverMode
 {
-    /// <summary>The control plane, once the primary is lost and the secondary is in sync.</summary>
+    /// <summary>The operator starts it if the primary is lost and the secondary is in sync.</summary>
     Automatic,
 
-    /// <summary>A person.</summary>
+    /// <summary>You start it with `kubectl colo failover`.</summary>
     Manual,
 }
 
 public sealed record ResyncSpec
 {
-    /// <summary>The most that a resync may send. Zeroes do not count, and a change applies at once. 0: no limit.</summary>
+    /// <summary>Maximum rate at which a resync sends data. Zeroes do not count. A change applies at once.</summary>
+    [Bounds(Min = "0", Zero = "no limit")]
     public long MaxBytesPerSecond { get; init; }
 }
 
-/// <summary>How the two copies are compared with each other while the guest writes. Blocks that differ are copied from the primary.</summary>
 public sealed record VerifySpec
 {
-    /// <summary>Time between two comparisons, at least 1m. 0s: only on request.</summary>
+    /// <summary>Time between two verifies.</summary>
+    [Bounds(Min = "1m", Zero = "only on request")]
     public Duration Interval { get; init; } = new(TimeSpan.FromDays(7));
 
-    /// <summary>The most that a comparison reads from each copy in a second. Holes do not count, and a change applies at once. 0: no limit.</summary>
+    /// <summary>Maximum rate at which a verify reads each replica. Holes do not count. A change applies at once.</summary>
+    [Bounds(Min = "0", Zero = "no limit")]
     public long MaxBytesPerSecond { get; init; } = 64 << 20;
 }
 
-/// <summary>What a new volume is filled from; at most one is set, none leaves it empty.</summary>
 public sealed record SourceSpec
 {
-    /// <summary>An image to fetch over HTTP.</summary>
+    /// <summary>HTTP URL of an image to copy.</summary>
+    [Text(2048, MinLength = 1)]
     public string? Url { get; init; }
 
-    /// <summary>An NBD export to copy, as an NBD URI.</summary>
+    /// <summary>URI of an NBD export to copy.</summary>
+    [Text(2048, MinLength = 1)]
     public string? Nbd { get; init; }
 
-    /// <summary>A PersistentVolumeClaim of the same namespace to copy.</summary>
+    /// <summary>Name of a PersistentVolumeClaim in the same namespace to copy.</summary>
+    [Text(253, MinLength = 1)]
     public string? Pvc { get; init; }
 }

@@ -1,78 +1,83 @@
 namespace Colo.Contracts;
 
 /// <summary>
-/// The state of a volume. In Kubernetes, term, currentPrimary, currentSecondary, secondaryState, recordRevision, recordId, initialized and
-/// recordContent are the volume's record. They change by compare-and-swap only, apart from the other fields.
+/// Current state of a volume. In Kubernetes, some of its fields hold the <see cref="VolumeRecord"/>. Only <see
+/// cref="VolumeRecordObject"/> may write those.
 /// </summary>
 public sealed record ReplicatedVolumeStatus
 {
-    /// <summary>The state of the whole volume in one word.</summary>
+    /// <summary>Summary of the volume's state. It is not updated while no operator runs.</summary>
     public VolumePhase Phase { get; init; }
 
-    /// <summary>Why the phase is what it is, in one sentence.</summary>
+    /// <summary>Explanation of the phase.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>Rises with every change of who may write; never falls.</summary>
+    /// <summary>The term increases with every change of the primary. Replicas reject writes of an older term.</summary>
     public long Term { get; init; }
 
-    /// <summary>The node whose copy the guest writes to; nobody else may acknowledge a write of this term.</summary>
+    /// <summary>The node of the primary. Only this node may acknowledge writes in this term.</summary>
     public string CurrentPrimary { get; init; } = "";
 
-    /// <summary>Differs from <see cref="CurrentPrimary"/> while a failover or a switchover is under way.</summary>
+    /// <summary>The node that is to be the primary. It differs from <see cref="CurrentPrimary"/> during a failover or switchover.</summary>
     public string TargetPrimary { get; init; } = "";
 
-    /// <summary>The placement.primaryNode that was last taken up: another one in the spec is a switchover still to be done. Null: none yet.</summary>
+    /// <summary>The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.</summary>
     public string? ObservedPrimaryNode { get; init; }
 
-    /// <summary>The node that holds the second copy.</summary>
+    /// <summary>The node of the secondary.</summary>
     public string CurrentSecondary { get; init; } = "";
 
-    /// <summary>What the record says of the second copy: only InSync may take over without losing a write.</summary>
+    /// <summary>State of the secondary.</summary>
     public SecondaryState SecondaryState { get; init; } = SecondaryState.None;
 
-    /// <summary>Counts the writes of the record. Left out where the record is kept elsewhere (a file, in coloctl local).</summary>
+    /// <summary>
+    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized and the
+    /// fields whose names start with "record". It increases with each change of the record.
+    /// </summary>
     public long? RecordRevision { get; init; }
 
-    /// <summary>Random, created with the record and never changed. Each replica stores it and refuses calls for another record.</summary>
+    /// <summary>Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.</summary>
     public string? RecordId { get; init; }
 
     /// <summary>Whether a guest may have written to the volume. From then on its primary never starts with an empty disk.</summary>
     public bool? Initialized { get; init; }
 
-    /// <summary>Names the data that both copies had when they were last in sync. A copy that never had it is an older one, and does not serve.</summary>
+    /// <summary>
+    /// Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
+    /// </summary>
     public string? RecordContent { get; init; }
 
-    /// <summary>Size of the disk. Left out until there is one.</summary>
+    /// <summary>Size of the disk. Absent until the disk is created.</summary>
     public ByteQuantity? Size { get; init; }
 
-    /// <summary>One entry for each node that holds a copy, or held one and has not given it back.</summary>
+    /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>
     public IReadOnlyList<ReplicaStatus> Replicas { get; init; } = [];
 
-    /// <summary>Where the guest connects.</summary>
+    /// <summary>The NBD endpoint for the guest.</summary>
     public VolumeEndpoint? Endpoint { get; init; }
 
-    /// <summary>The last checkpoint, and what came since.</summary>
+    /// <summary>The last checkpoint.</summary>
     public CheckpointStatus? Checkpoint { get; init; }
 
-    /// <summary>How full the secondary's buffer is.</summary>
+    /// <summary>Usage of the secondary's checkpoint buffer.</summary>
     public BufferStatus? Buffer { get; init; }
 
-    /// <summary>The resync under way, if any.</summary>
+    /// <summary>Progress of the running resync.</summary>
     public ResyncStatus? Resync { get; init; }
 
-    /// <summary>The comparison of the two copies that is running, or the last one.</summary>
+    /// <summary>The running verify, or the last one.</summary>
     public VerifyStatus? Verify { get; init; }
 
-    /// <summary>What became of the last request that a person made by an annotation.</summary>
+    /// <summary>Result of the last request that a user made with `kubectl colo` or an annotation.</summary>
     public RequestStatus? LastRequest { get; init; }
 
-    /// <summary>Errors that nobody has cleared yet.</summary>
+    /// <summary>Replication errors that are not cleared yet.</summary>
     public IReadOnlyList<VolumeError> Errors { get; init; } = [];
 
-    /// <summary>Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull: each with its reason.</summary>
+    /// <summary>The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied and BufferFull.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
-    /// <summary>The generation of the spec that this status is about.</summary>
+    /// <summary>The metadata.generation on which this status is based.</summary>
     public long? ObservedGeneration { get; init; }
 }
 
@@ -93,35 +98,34 @@ public sealed record ReplicaStatus
     /// <summary>Name of the node.</summary>
     public required string Node { get; init; }
 
-    /// <summary>Where its agent answers.</summary>
+    /// <summary>IP address of the node's agent.</summary>
     public string? PodIP { get; init; }
 
-    /// <summary>What this copy is used as.</summary>
+    /// <summary>Role of the replica.</summary>
     public Role Role { get; init; }
 
-    /// <summary>What the agent itself says, or Unreachable.</summary>
+    /// <summary>The state that the agent reports, or Unreachable.</summary>
     public string State { get; init; } = "";
 
-    /// <summary>Whether its agent answers and its storage works. Online and in sync are two things; both are shown.</summary>
+    /// <summary>Whether the agent is reachable and its storage works. An online replica may still be out of sync.</summary>
     public bool Online { get; init; }
 
-    /// <summary>Whether it holds every acknowledged write.</summary>
+    /// <summary>Whether the replica holds every acknowledged write.</summary>
     public bool InSync { get; init; }
 
     /// <summary>The highest term this replica has seen.</summary>
     public long Term { get; init; }
 
-    /// <summary>Which incarnation of the copy this is; a copy that was made anew has another.</summary>
+    /// <summary>Generation ID of the replica. It changes when the replica is rebuilt.</summary>
     public string? GenerationID { get; init; }
 
-    /// <summary>When its agent was last heard of.</summary>
+    /// <summary>Time of the last report from the agent.</summary>
     public DateTimeOffset? LastSeen { get; init; }
 
-    /// <summary>What is wrong with it, in one sentence.</summary>
+    /// <summary>Description of the replica's fault.</summary>
     public string? Error { get; init; }
 }
 
-/// <summary>Where the guest connects.</summary>
 public sealed record VolumeEndpoint
 {
     /// <summary>Path of the unix socket.</summary>
@@ -130,56 +134,55 @@ public sealed record VolumeEndpoint
     /// <summary>Host and port.</summary>
     public string? Tcp { get; init; }
 
-    /// <summary>As NBD clients take it: <c>nbd+unix:///export?socket=/path</c>.</summary>
+    /// <summary>URI for NBD clients, such as <c>nbd+unix:///export?socket=/path</c>.</summary>
     public string? Uri { get; init; }
 
-    /// <summary>What the secondary VM sees, where it is exported.</summary>
+    /// <summary>URI of the secondary VM's disk, if it is exported.</summary>
     public string? SecondaryUri { get; init; }
 }
 
 public sealed record CheckpointStatus
 {
-    /// <summary>How many checkpoints there were.</summary>
+    /// <summary>Number of completed checkpoints.</summary>
     public long Sequence { get; init; }
 
-    /// <summary>When the last one was done.</summary>
+    /// <summary>Time of the last checkpoint.</summary>
     public DateTimeOffset? LastTime { get; init; }
 
-    /// <summary>How long the guest's writes were held for it.</summary>
+    /// <summary>How long the last checkpoint paused the guest's writes.</summary>
     public Duration? LastPause { get; init; }
 
-    /// <summary>What the secondary holds in its buffer since then.</summary>
+    /// <summary>Amount of data that the secondary has buffered since the last checkpoint.</summary>
     public ByteQuantity BufferedBytes { get; init; }
 }
 
 public sealed record BufferStatus
 {
-    /// <summary>What the buffer takes now.</summary>
+    /// <summary>Current size of the buffer.</summary>
     public ByteQuantity Used { get; init; }
 
-    /// <summary>The most that it may take.</summary>
+    /// <summary>Maximum size of the buffer.</summary>
     public ByteQuantity Limit { get; init; }
 }
 
 public sealed record ResyncStatus
 {
-    /// <summary>How much is done, 0 to 100.</summary>
+    /// <summary>Progress from 0 to 100.</summary>
     public double Percent { get; init; }
 
-    /// <summary>What is left to copy.</summary>
+    /// <summary>Amount of data that remains to be copied.</summary>
     public ByteQuantity BytesRemaining { get; init; }
 
-    /// <summary>When it will be done at the present speed.</summary>
+    /// <summary>Estimated time of completion at the current rate.</summary>
     public DateTimeOffset? EstimatedFinish { get; init; }
 }
 
-/// <summary>How far a comparison of the two copies is, or how it ended.</summary>
 public sealed record VerifyStatus
 {
-    /// <summary>Names this comparison. If it was requested: the value of the request's annotation.</summary>
+    /// <summary>ID of the verify. If a user requested it, this is the value of the request's annotation.</summary>
     public string Id { get; init; } = "";
 
-    /// <summary>Whether it is running, or how it ended.</summary>
+    /// <summary>State of the verify.</summary>
     public VerifyState State { get; init; }
 
     /// <summary>How much of the disk has been compared, 0 to 100.</summary>
@@ -188,88 +191,86 @@ public sealed record VerifyStatus
     /// <summary>Size of the blocks (64Ki each) that differed. They were copied from the primary.</summary>
     public ByteQuantity DifferentBytes { get; init; }
 
-    /// <summary>When it began.</summary>
+    /// <summary>Start time.</summary>
     public DateTimeOffset? Started { get; init; }
 
-    /// <summary>When it ended. Left out while it is running.</summary>
+    /// <summary>End time. Absent while the verify runs.</summary>
     public DateTimeOffset? Ended { get; init; }
 
-    /// <summary>Why it did not complete, in one sentence.</summary>
+    /// <summary>The reason why the verify did not complete.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>When the last complete comparison ended.</summary>
+    /// <summary>End time of the last complete verify.</summary>
     public DateTimeOffset? LastCompleted { get; init; }
 }
 
-/// <summary>One request of a person, after it was judged.</summary>
 public sealed record RequestStatus
 {
-    /// <summary>switchover, checkpoint, failover, resync or verify.</summary>
+    /// <summary>The kind of request: switchover, checkpoint, failover, resync or verify.</summary>
     public required string Verb { get; init; }
 
-    /// <summary>How far it came.</summary>
+    /// <summary>Outcome of the request.</summary>
     public RequestOutcome Outcome { get; init; }
 
-    /// <summary>Why, in one sentence.</summary>
+    /// <summary>Explanation of the outcome.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>When it was judged.</summary>
+    /// <summary>Time of the outcome.</summary>
     public DateTimeOffset Time { get; init; }
 }
 
 public enum RequestOutcome
 {
-    /// <summary>Taken up, not done yet.</summary>
+    /// <summary>The request is in progress.</summary>
     Accepted,
 
-    /// <summary>Done.</summary>
+    /// <summary>The request is complete.</summary>
     Fulfilled,
 
-    /// <summary>Nothing was done, and nothing will be.</summary>
+    /// <summary>The operator rejected the request and changed nothing.</summary>
     Refused,
 
-    /// <summary>Taken up, and it could not be done.</summary>
+    /// <summary>The operator accepted the request but could not complete it.</summary>
     Failed,
 }
 
-/// <summary>One of the seven errors, by number and name; never swallowed until a checkpoint or a person clears it.</summary>
+/// <summary>One of the seven errors of COLO block replication. It is reported until a checkpoint or a user clears it.</summary>
 public sealed record VolumeError
 {
-    /// <summary>The node that reported it.</summary>
+    /// <summary>The node that reported the error. The cause may be on the other node.</summary>
     public required string Node { get; init; }
 
-    /// <summary>1 to 7.</summary>
+    /// <summary>Number of the error in the design of COLO block replication, from 1 to 7.</summary>
     public int Number { get; init; }
 
-    /// <summary>Its name, one word.</summary>
+    /// <summary>Machine-readable name of the error.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>What happened, in one sentence.</summary>
+    /// <summary>Description of the error.</summary>
     public string Message { get; init; } = "";
 }
 
 public sealed record VolumeCondition
 {
-    /// <summary>Which condition this is.</summary>
+    /// <summary>Name of the condition.</summary>
     public required string Type { get; init; }
 
     /// <summary>True, False or Unknown.</summary>
     public required string Status { get; init; }
 
-    /// <summary>One word in CamelCase for programs.</summary>
+    /// <summary>Machine-readable reason in CamelCase.</summary>
     public required string Reason { get; init; }
 
-    /// <summary>The same for people, in one sentence.</summary>
+    /// <summary>Human-readable explanation.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>When the status last became another; a changed reason or message does not move it.</summary>
+    /// <summary>Time of the last change of the status. A new reason or message does not change it.</summary>
     public DateTimeOffset? LastTransitionTime { get; init; }
 
-    /// <summary>The generation of the spec that this condition is about.</summary>
+    /// <summary>The metadata.generation on which this condition is based.</summary>
     public long? ObservedGeneration { get; init; }
 }
 
-/// <summary>The condition types of a volume.</summary>
 public static class ConditionType
 {
     public const string Ready = "Ready";
@@ -279,6 +280,6 @@ public static class ConditionType
     public const string FailoverInProgress = "FailoverInProgress";
     public const string BufferFull = "BufferFull";
 
-    /// <summary>False where something in the spec is not the case and will not be: an invalid spec, a size that cannot be had.</summary>
+    /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";
 }

@@ -6,7 +6,7 @@ using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts;
 
-/// <summary>How API objects are written: camelCase, enums by name, nothing for what is not set; YAML is the same tree.</summary>
+/// <summary>Serializes API objects as JSON or YAML, with camelCase names, enums by name and no null fields.</summary>
 public static class VolumeDocument
 {
     public static JsonSerializerOptions JsonOptions { get; } = new()
@@ -22,7 +22,6 @@ public static class VolumeDocument
 
     public static string ToJson<T>(T value) => JsonSerializer.Serialize(value, JsonOptions);
 
-    /// <exception cref="JsonException">not such an object.</exception>
     public static T FromJson<T>(string json) =>
         JsonSerializer.Deserialize<T>(json, JsonOptions) ?? throw new JsonException($"null is not a {typeof(T).Name}");
 
@@ -39,7 +38,8 @@ public static class VolumeDocument
 
     private static YamlNode ToYamlNode(JsonNode? node) => node switch
     {
-        JsonObject map => new YamlMappingNode(map.Select(p => KeyValuePair.Create<YamlNode, YamlNode>(new YamlScalarNode(p.Key), ToYamlNode(p.Value)))),
+        JsonObject map =>
+            new YamlMappingNode(map.Select(p => KeyValuePair.Create<YamlNode, YamlNode>(new YamlScalarNode(p.Key), ToYamlNode(p.Value)))),
         JsonArray list => new YamlSequenceNode(list.Select(ToYamlNode)),
         null => new YamlScalarNode("null"),
         _ => Scalar(node.AsValue()),
@@ -52,7 +52,7 @@ public static class VolumeDocument
         {
             // A string that reads as another type must keep its quotes.
             string text = value.GetValue<string>();
-            if (text.Length == 0 || text is "true" or "false" or "True" or "False" or "null" or "~" || char.IsAsciiDigit(text[0]) || text[0] is '-' or '.' or '+')
+            if (text is "" or "true" or "false" or "True" or "False" or "null" or "~" || text[0] is (>= '0' and <= '9') or '-' or '.' or '+')
             {
                 scalar.Style = YamlDotNet.Core.ScalarStyle.DoubleQuoted;
             }

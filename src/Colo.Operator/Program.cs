@@ -9,9 +9,9 @@ using Colo.Operator.Options;
 //   composition, health            Hosting/
 //   colo-operator crd              Crd/ (prints crds/colo.dev_replicatedvolumes.yaml)
 ProgramCommand<OperatorOptions> program = OperatorOptions.Command();
-Option<bool> withoutRules = new("--without-rules") { Description = "For API servers before 1.29, which do not know all CEL rules" };
-Command crd = new("crd", "Prints the custom resource definition of ReplicatedVolume") { withoutRules };
-crd.SetAction(parsed => Console.Out.Write(ReplicatedVolumeCrd.ToYaml(withRules: !parsed.GetValue(withoutRules))));
+Option<bool> markdown = new("--markdown") { Description = "Prints a reference of the fields instead" };
+Command crd = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown };
+crd.SetAction(parsed => Console.Out.Write(parsed.GetValue(markdown) ? FieldReference.ToMarkdown() : ReplicatedVolumeCrd.ToYaml()));
 program.Root.Add(crd);
 return await program.RunAsync(args, async options =>
 {

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Colo.Agent.Cluster;
 using Colo.Agent.Options;
 using Colo.Contracts;
@@ -42,7 +43,8 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             "arbiter.directory",
             "an absolute path (the agent has no default)",
             arbiter);
-        long rate = request.Resync?.MaxBytesPerSecond ?? 0;
+        ReplicaSettings? settings = ParseSettings(request.Settings);
+        long rate = settings?.Resync.MaxBytesPerSecond ?? request.Resync?.MaxBytesPerSecond ?? 0;
         Require(rate >= 0, "resync.max_bytes_per_second", "0 (no limit) or more", rate);
         if (request.PlainExportName.Length > 0)
         {
@@ -58,7 +60,7 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             request.Namespace,
             request.SizeBytes,
             request.Pool.Length > 0 ? request.Pool : "default",
-            Parse(request.Buffer),
+            settings?.Buffer is { } buffer ? new(buffer.Medium, buffer.SizeLimit.Bytes, buffer.OnFull) : Parse(request.Buffer),
             Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"),
             ParsePeer(request.Peer),
             arbiter,
@@ -66,7 +68,8 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             request.PlainExportName,
             request.GuestTcp,
             kubernetes,
-            request.WithoutCheckpoints);
+            request.WithoutCheckpoints,
+            settings);
     }
 
     public static VolumeRef ParseRef(VolumeRef? volume)
@@ -116,6 +119,19 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
     {
         Require(Enum.IsDefined(given), field, string.Join(", ", Choice.Names<T>()), given);
         return EqualityComparer<T>.Default.Equals(given, default) ? unspecified : given;
+    }
+
+    /// <summary>Returns null for the request of an older control plane.</summary>
+    private static ReplicaSettings? ParseSettings(string json)
+    {
+        try
+        {
+            return json.Length == 0 ? null : ReplicaSettings.Parse(json);
+        }
+        catch (JsonException e)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, $"settings: {Printable.Of(e.Message)}", e);
+        }
     }
 
     private static ReplicaBuffer Parse(Colo.Contracts.Buffer? buffer)

@@ -1,8 +1,8 @@
 namespace Colo.Contracts;
 
-/// <summary>Versions of the agents' interface, as NodeStatus.api_level says them. A newer control plane drives older agents, not the other way round.</summary>
+/// <summary>The protocol version in NodeStatus.api_level. Upgrade the control plane first, because it supports older agents.</summary>
 public static class AgentApiLevel
 {
-    /// <summary>2: heartbeats in Watch, records in Kubernetes.</summary>
+    /// <summary>Level 2 added heartbeats in Watch and records in Kubernetes.</summary>
     public const int Current = 2;
 }

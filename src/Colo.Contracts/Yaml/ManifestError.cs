@@ -1,16 +1,14 @@
 namespace Colo.Contracts.Yaml;
 
-/// <summary>One thing that is wrong with a manifest, where, and what would be right.</summary>
-/// <param name="Line">From 1.</param>
-/// <param name="Column">From 1.</param>
-/// <param name="Path">The field: <c>spec.buffer.medium</c>; empty for the document itself.</param>
+/// <summary>An error in a manifest. Lines and columns count from 1.</summary>
+/// <param name="Path">The field, such as <c>spec.buffer.medium</c>. Empty for the document itself.</param>
 public sealed record ManifestError(string File, long Line, long Column, string Path, string Message)
 {
     public override string ToString() =>
         $"{File}:{Line}:{Column}: {(Path.Length == 0 ? "" : Path + ": ")}{Message}";
 }
 
-/// <summary>A manifest that cannot be used; <see cref="Errors"/> holds everything found, not only the first.</summary>
+/// <summary>An invalid manifest, with all of its errors.</summary>
 public sealed class ManifestException(IReadOnlyList<ManifestError> errors)
     : Exception(string.Join(Environment.NewLine, errors))
 {

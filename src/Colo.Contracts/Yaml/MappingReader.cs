@@ -1,12 +1,11 @@
-using System.Globalization;
 using YamlDotNet.Core;
 using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts.Yaml;
 
 /// <summary>
-/// One YAML mapping, taken field by field. Whatever was not taken is unknown and refused by <see cref="RefuseTheRest"/>; each
-/// wrong value becomes an error with its place and what is allowed, and the field's default is used so that reading goes on.
+/// Reads one YAML mapping field by field. A wrong value adds an error with its location, and reading continues. <see
+/// cref="RejectUnknownFields"/> reports the fields that were not read.
 /// </summary>
 internal sealed class MappingReader
 {
@@ -25,10 +24,10 @@ internal sealed class MappingReader
         start = node.Start;
         if (node is not YamlMappingNode mapping)
         {
-            // "spec:" with nothing behind it is a null scalar: an empty mapping, as Kubernetes reads it.
+            // An empty "spec:" is a null scalar. Kubernetes reads it as an empty mapping.
             if (!IsNull(node))
             {
-                Fault(node.Start, path, "must be a mapping (key: value)");
+                AddError(node.Start, path, "must be a mapping (key: value)");
             }
 
             return;
@@ -47,88 +46,28 @@ internal sealed class MappingReader
 
     public string Text(string field, string defaultValue) => Scalar(field)?.Value ?? defaultValue;
 
-    public string? OptionalText(string field) => Scalar(field)?.Value;
-
     public string RequiredText(string field)
     {
         if (!Has(field))
         {
             known.Add(field);
-            Fault(start, PathOf(field), "is required");
+            AddError(start, PathOf(field), "is required");
             return "";
         }
 
         return Text(field, "");
     }
 
-    public T Choice<T>(string field, T defaultValue)
-        where T : struct, Enum => OptionalChoice<T>(field) ?? defaultValue;
-
-    public T? OptionalChoice<T>(string field)
-        where T : struct, Enum
+    /// <summary>Returns null if the field is absent or malformed.</summary>
+    public object? Value(SpecField field)
     {
-        if (Scalar(field) is not { } scalar)
+        object? value = null;
+        if (Scalar(field.Name) is { } scalar && !field.TryParse(scalar.Value ?? "", out value, out string error))
         {
-            return null;
+            AddError(field.Name, error);
         }
 
-        if (Contracts.Choice.Parse<T>(scalar.Value ?? "") is { } value)
-        {
-            return value;
-        }
-
-        Fault(scalar.Start, PathOf(field), $"'{scalar.Value}' is not one of {string.Join(", ", Contracts.Choice.Names<T>())}");
-        return null;
-    }
-
-    public ByteQuantity Quantity(string field, ByteQuantity defaultValue)
-    {
-        if (Scalar(field) is not { } scalar)
-        {
-            return defaultValue;
-        }
-
-        if (ByteQuantity.TryParse(scalar.Value, out ByteQuantity quantity))
-        {
-            return quantity;
-        }
-
-        Fault(scalar.Start, PathOf(field), $"'{scalar.Value}' is not a quantity: {ByteQuantity.Allowed}");
-        return defaultValue;
-    }
-
-    public Duration Time(string field, Duration defaultValue) => OptionalTime(field) ?? defaultValue;
-
-    public Duration? OptionalTime(string field)
-    {
-        if (Scalar(field) is not { } scalar)
-        {
-            return null;
-        }
-
-        if (Duration.TryParse(scalar.Value, out Duration duration))
-        {
-            return duration;
-        }
-
-        Fault(scalar.Start, PathOf(field), $"'{scalar.Value}' is not a duration: {Duration.Allowed}");
-        return null;
-    }
-
-    public long Integer(string field, long defaultValue)
-    {
-        if (Scalar(field) is not { } scalar)
-        {
-            return defaultValue;
-        }
-
-        if (long.TryParse(scalar.Value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long value))
-        {
-            return value;
-        }
-
-        Fault(scalar.Start, PathOf(field), $"'{scalar.Value}' is not a whole number");
-        return defaultValue;
+        return value;
     }
 
     public IReadOnlyDictionary<string, string> TextMap(string field)
@@ -148,10 +87,9 @@ internal sealed class MappingReader
         return map;
     }
 
-    /// <summary>Takes a field that this tool has no use for (status of an exported object), whatever it holds.</summary>
     public void Ignore(string field) => Take(field);
 
-    public void RefuseTheRest()
+    public void RejectUnknownFields()
     {
         foreach ((string field, (Mark mark, _)) in fields)
         {
@@ -164,20 +102,20 @@ internal sealed class MappingReader
             string hint = near is not null && Distance(near, field) <= Math.Max(2, field.Length / 3)
                 ? $" (did you mean {near}?)"
                 : $" (allowed here: {string.Join(", ", known)})";
-            Fault(mark, PathOf(field), "unknown field" + hint);
+            AddError(mark, PathOf(field), "unknown field" + hint);
         }
     }
 
-    /// <summary>An error at the field itself, or at the mapping where the field is absent.</summary>
-    public void FaultAt(string field, string message) =>
-        Fault(fields.TryGetValue(field, out (Mark Mark, YamlNode Value) found) ? found.Value.Start : start, PathOf(field), message);
+    /// <summary>Adds an error at the field, or at the mapping if the field is absent.</summary>
+    public void AddError(string field, string message) =>
+        AddError(fields.TryGetValue(field, out (Mark Mark, YamlNode Value) found) ? found.Value.Start : start, PathOf(field), message);
 
     private static bool IsNull(YamlNode node) =>
         node is YamlScalarNode { Style: ScalarStyle.Plain, Value: null or "" or "null" or "~" };
 
     private static int Distance(string a, string b)
     {
-        // Levenshtein, case-blind: a wrong case is the commonest slip.
+        // Levenshtein distance. It ignores case, which is the most common mistake.
         int[] previous = [.. Enumerable.Range(0, b.Length + 1)];
         for (int i = 1; i <= a.Length; i++)
         {
@@ -213,11 +151,11 @@ internal sealed class MappingReader
             return scalar;
         }
 
-        Fault(found.Value.Start, PathOf(field), "must be a single value");
+        AddError(found.Value.Start, PathOf(field), "must be a single value");
         return null;
     }
 
     private string PathOf(string field) => path.Length == 0 ? field : $"{path}.{field}";
 
-    private void Fault(Mark mark, string at, string message) => errors.Add(new(file, mark.Line, mark.Column, at, message));
+    private void AddError(Mark mark, string at, string message) => errors.Add(new(file, mark.Line, mark.Column, at, message));
 }

@@ -3,19 +3,14 @@ using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts.Yaml;
 
-/// <summary>
-/// Reads ReplicatedVolume manifests: one or several documents of a file, every field checked as the CRD will check it. All errors
-/// of a file are reported together, each with its line.
-/// </summary>
+/// <summary>Reads the ReplicatedVolumes of a YAML file and validates them as the API server would. Reports all errors together.</summary>
 public static class VolumeManifest
 {
-    /// <exception cref="ManifestException">something in it is wrong.</exception>
-    /// <exception cref="IOException">the file cannot be read.</exception>
+    /// <exception cref="ManifestException">The manifest is invalid.</exception>
     public static IReadOnlyList<ReplicatedVolume> ReadFile(string path) => Parse(File.ReadAllText(path), path);
 
-    /// <param name="text">The YAML.</param>
-    /// <param name="file">How errors name it.</param>
-    /// <exception cref="ManifestException">something in it is wrong.</exception>
+    /// <param name="file">The file name for error messages.</param>
+    /// <exception cref="ManifestException">The manifest is invalid.</exception>
     public static IReadOnlyList<ReplicatedVolume> Parse(string text, string file = "manifest")
     {
         List<ManifestError> errors = [];
@@ -27,12 +22,12 @@ public static class VolumeManifest
 
         if (volumes.Count == 0)
         {
-            errors.Add(new(file, 1, 1, "", "no document in it; a ReplicatedVolume is expected"));
+            errors.Add(new(file, 1, 1, "", "the file is empty, but must contain a ReplicatedVolume"));
         }
 
-        foreach (IGrouping<string, ReplicatedVolume> same in volumes.GroupBy(v => v.Metadata.Name, StringComparer.Ordinal).Where(g => g.Count() > 1))
+        foreach ((string name, int count) in volumes.CountBy(v => v.Metadata.Name).Where(n => n.Value > 1))
         {
-            errors.Add(new(file, 1, 1, "metadata.name", $"'{same.Key}' is used by {same.Count()} documents; names must differ"));
+            errors.Add(new(file, 1, 1, "metadata.name", $"'{name}' is used by {count} documents, but names must differ"));
         }
 
         return errors.Count == 0 ? volumes : throw new ManifestException(errors);
@@ -60,25 +55,23 @@ public static class VolumeManifest
         string kind = document.RequiredText("kind");
         if (apiVersion is not ("" or ReplicatedVolume.GroupVersion))
         {
-            document.FaultAt("apiVersion", $"'{apiVersion}' is not {ReplicatedVolume.GroupVersion}");
+            document.AddError("apiVersion", $"'{apiVersion}' is not {ReplicatedVolume.GroupVersion}");
         }
 
         if (kind is not ("" or ReplicatedVolume.KindName))
         {
-            document.FaultAt("kind", $"'{kind}' is not {ReplicatedVolume.KindName}");
+            document.AddError("kind", $"'{kind}' is not {ReplicatedVolume.KindName}");
         }
 
         ObjectMetadata metadata = ReadMetadata(document.Mapping("metadata"));
         if (!document.Has("spec"))
         {
-            document.FaultAt("spec", "is required");
+            document.AddError("spec", "is required");
         }
 
-        MappingReader spec = document.Mapping("spec");
-        int before = errors.Count;
-        ReplicatedVolumeSpec read = new SpecReader(spec).Read(errors, before);
+        ReplicatedVolumeSpec read = new SpecReader(errors).Read(document.Mapping("spec"));
         document.Ignore("status");
-        document.RefuseTheRest();
+        document.RejectUnknownFields();
         return new ReplicatedVolume { Metadata = metadata, Spec = read };
     }
 
@@ -87,7 +80,7 @@ public static class VolumeManifest
         string name = metadata.RequiredText("name");
         if (name.Length > 0 && !VolumeRules.IsName(name))
         {
-            metadata.FaultAt("name", $"'{name}' must be lower-case letters, digits and '-', 1 to 63 of them");
+            metadata.AddError("name", $"'{name}' must be {VolumeRules.NameAllowed}");
         }
 
         ObjectMetadata read = new()
@@ -98,14 +91,14 @@ public static class VolumeManifest
             Annotations = metadata.Has("annotations") ? metadata.TextMap("annotations") : null,
         };
 
-        // What the API server adds, so that `kubectl get -o yaml` can be fed back.
-        foreach (string served in (string[])["labels", "annotations", "uid", "generation", "resourceVersion", "creationTimestamp", "deletionTimestamp",
-                     "deletionGracePeriodSeconds", "selfLink", "managedFields", "finalizers", "ownerReferences"])
+        // Ignore the fields that the API server adds, so that the output of `kubectl get -o yaml` is valid input.
+        foreach (string served in (string[])["labels", "annotations", "uid", "generation", "resourceVersion", "creationTimestamp",
+            "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "managedFields", "finalizers", "ownerReferences"])
         {
             metadata.Ignore(served);
         }
 
-        metadata.RefuseTheRest();
+        metadata.RejectUnknownFields();
         return read;
     }
 }

@@ -33,7 +33,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
                 VolumeAction.StartPrimary start => await StartPrimaryAsync(start, seen, token),
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
                 VolumeAction.DetachSecondary detach => await DetachAsync(detach, token),
-                VolumeAction.LimitResync limit => await LimitResyncAsync(limit, token),
+                VolumeAction.ApplySettings apply => await ApplySettingsAsync(apply, token),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
@@ -64,7 +64,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
         VolumeAction.StartPrimary a => a.Node,
         VolumeAction.AttachSecondary a => a.Node,
         VolumeAction.DetachSecondary a => a.Node,
-        VolumeAction.LimitResync a => a.Node,
+        VolumeAction.ApplySettings a => a.Node,
         VolumeAction.Checkpoint a => a.Node,
         VolumeAction.Verify a => a.Node,
         VolumeAction.CheckCandidate a => a.Node,
@@ -164,14 +164,13 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
         return ActionOutcome.Success($"{action.Node} has let go of its secondary");
     }
 
-    private async Task<ActionOutcome> LimitResyncAsync(VolumeAction.LimitResync action, CancellationToken token)
+    private async Task<ActionOutcome> ApplySettingsAsync(VolumeAction.ApplySettings action, CancellationToken token)
     {
         // Preparing an open replica again under its own term takes over its settings and changes nothing else.
         PrepareRequest request = NewPrepare(action.Term, Role.Primary);
         request.Create = CreatePolicy.MustExist;
         await Client(action.Node).PrepareAsync(request, Options(token));
-        return ActionOutcome.Success(
-            Spec.Resync.MaxBytesPerSecond == 0 ? $"{action.Node} resyncs without a limit" : $"{action.Node} limits its resyncs to {Spec.Resync.MaxBytesPerSecond} bytes a second");
+        return ActionOutcome.Success($"{action.Node} applied the changed spec");
     }
 
     private async Task<ActionOutcome> CheckpointAsync(VolumeAction.Checkpoint action, CancellationToken token)
@@ -248,26 +247,28 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
         return ActionOutcome.Success("the record is deleted");
     }
 
-    private PrepareRequest NewPrepare(long term, Role role) => new()
+    private PrepareRequest NewPrepare(long term, Role role)
     {
-        Volume = Ref(term),
-        Name = volume.Metadata.Name,
-        Namespace = volume.Metadata.Namespace,
-        Role = role,
-        SizeBytes = Spec.Size.Bytes,
-        Pool = Spec.StoragePool,
-        Buffer = new Contracts.Buffer
+        ReplicaSettings settings = ReplicaSettings.Of(Spec);
+        return new()
         {
-            Medium = Spec.Buffer.Medium,
-            LimitBytes = Math.Min(Spec.Buffer.SizeLimit.Bytes, VolumeRules.LargestBuffer.Bytes),
-            OnFull = Spec.Buffer.OnFull,
-        },
-        RecoveryPoint = Spec.EffectiveRecoveryPoint,
-        Arbiter = options.Arbiter.ToAgent(),
-        GuestTcp = options.GuestTcp,
-        WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
-        Resync = new Resync { MaxBytesPerSecond = Spec.Resync.MaxBytesPerSecond },
-    };
+            Volume = Ref(term),
+            Name = volume.Metadata.Name,
+            Namespace = volume.Metadata.Namespace,
+            Role = role,
+            SizeBytes = Spec.Size.Bytes,
+            Pool = Spec.StoragePool,
+            RecoveryPoint = Spec.EffectiveRecoveryPoint,
+            Arbiter = options.Arbiter.ToAgent(),
+            GuestTcp = options.GuestTcp,
+            WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
+            Settings = settings.Json,
+
+            // Older agents ignore Settings and read these two. Do not add new fields here.
+            Buffer = new() { Medium = settings.Buffer.Medium, LimitBytes = settings.Buffer.SizeLimit.Bytes, OnFull = settings.Buffer.OnFull },
+            Resync = new() { MaxBytesPerSecond = settings.Resync.MaxBytesPerSecond },
+        };
+    }
 
     /// <summary>Where that node listens for replication, by its own word; asked anew where it was opened only a moment ago.</summary>
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)

@@ -62,6 +62,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the limit of resyncs that is in force, 0: none; null: unknown.</summary>
     public long? ResyncBytesPerSecond { get; init; }
 
+    /// <summary>The <see cref="ReplicaSettings.Hash"/> that the replica last received. Null for an older agent.</summary>
+    public string? SettingsHash { get; init; }
+
     /// <summary>Primary: the limit of the verify that runs or ran last, 0: none; null: its agent cannot verify.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
@@ -151,6 +154,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         SinceCheckpoint = sinceCheckpoint,
         SizeBytes = status.SizeBytes,
         ResyncBytesPerSecond = status.HasResyncMaxBytesPerSecond ? status.ResyncMaxBytesPerSecond : null,
+        SettingsHash = status.HasSettingsHash ? status.SettingsHash : null,
         VerifyBytesPerSecond = status.Verify?.MaxBytesPerSecond,
         Pool = status.Pool,
         Error = status.Fault.Length > 0 ? status.Fault : status.Error?.Message,

@@ -41,8 +41,8 @@ public abstract record VolumeAction
     /// <summary>The primary lets go of its secondary: Stale is recorded before it acknowledges another write.</summary>
     public sealed record DetachSecondary(string Node, long Term) : VolumeAction;
 
-    /// <summary>Applies the spec's limit to resyncs, also to one that runs. The guest does not notice.</summary>
-    public sealed record LimitResync(string Node, long Term) : VolumeAction;
+    /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>
+    public sealed record ApplySettings(string Node, long Term) : VolumeAction;
 
     public sealed record Checkpoint(string Node, long Term, string Reason) : VolumeAction;
 

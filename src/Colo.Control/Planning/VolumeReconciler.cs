@@ -67,9 +67,9 @@ public static class VolumeReconciler
             plan = plan with { Actions = [new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "it gets an ID")] };
         }
 
-        if (plan.Actions.Count == 0 && at.SpecFault is null && HasOtherResyncLimit(input.Spec, record, primary))
+        if (plan.Actions.Count == 0 && at.SpecFault is null && HasOutdatedSettings(input.Spec, record, primary))
         {
-            plan = plan with { Actions = [new VolumeAction.LimitResync(primary.Node, record.Term)] };
+            plan = plan with { Actions = [new VolumeAction.ApplySettings(primary.Node, record.Term)] };
         }
 
         return plan with
@@ -84,11 +84,13 @@ public static class VolumeReconciler
     }
 
     /// <summary>While a promoted primary commits its buffer, nothing that its agent remembers of the volume is changed.</summary>
-    private static bool HasOtherResyncLimit(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary) =>
+    private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary) =>
         primary.IsPrimaryOf(record.Term)
         && primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone
-        && primary.ResyncBytesPerSecond is { } limit
-        && limit != spec.Resync.MaxBytesPerSecond;
+        && primary.PoolFailingFor is null
+        && (primary.SettingsHash is { } hash
+            ? hash != ReplicaSettings.Of(spec).Hash
+            : primary.ResyncBytesPerSecond is { } limit && limit != spec.Resync.MaxBytesPerSecond);
 
     private static VolumePlan Unrecorded(VolumeInput input)
     {

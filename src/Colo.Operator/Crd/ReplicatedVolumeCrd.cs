@@ -1,116 +1,61 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
-using Colo.Kubernetes.Crd;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>
-/// The CustomResourceDefinition of <see cref="ReplicatedVolume"/>: shape, defaults and descriptions from Colo.Contracts, and here what no
-/// type can say. What a schema can refuse it refuses (servers before 1.25 drop CEL); the rest are <see cref="VolumeRules"/> as CEL.
-/// </summary>
+/// <summary>Generates the CustomResourceDefinition of <see cref="ReplicatedVolume"/>.</summary>
 public static class ReplicatedVolumeCrd
 {
-    /// <summary>A node's name, or none.</summary>
-    private const string NodePattern = @"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$";
+    internal const string Header = "Generated from src/Colo.Contracts by `make crds`. Do not edit.";
 
-    private const string LabelKeyPattern = @"^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$";
+    public static string ToYaml() => YamlText.Write(ToJson(), Header);
 
-    private const string Header =
-        "Generated from src/Colo.Contracts and src/Colo.Operator/Crd by `make crds`; a test fails where it differs from them.";
-
-    public static CrdDescription Description { get; } = new()
+    public static JsonObject ToJson() => new()
     {
-        Group = ReplicatedVolume.Group,
-        Kind = ReplicatedVolume.KindName,
-        Plural = "replicatedvolumes",
-        Singular = "replicatedvolume",
-        ShortNames = ["rvol"],
-        Categories = ["colo"],
-        Versions =
-        [
-            new CrdVersion
+        ["apiVersion"] = "apiextensions.k8s.io/v1",
+        ["kind"] = "CustomResourceDefinition",
+        ["metadata"] = new JsonObject { ["name"] = $"{ReplicatedVolume.Plural}.{ReplicatedVolume.Group}" },
+        ["spec"] = new JsonObject
+        {
+            ["group"] = ReplicatedVolume.Group,
+            ["names"] = new JsonObject
             {
-                Name = ReplicatedVolume.Version,
-                Type = typeof(ReplicatedVolume),
-                Columns =
-                [
-                    new("Phase", "string", ".status.phase"),
-                    new("Primary", "string", ".status.currentPrimary"),
-                    new("Secondary", "string", ".status.currentSecondary"),
-                    new("Sync", "string", ".status.secondaryState", Description: "What the record says of the second copy."),
-                    new("Checkpoint", "date", ".status.checkpoint.lastTime", Description: "Time since the last checkpoint."),
-                    new("Size", "string", ".spec.size"),
-                    new("Age", "date", ".metadata.creationTimestamp"),
-                    new("Mode", "string", ".spec.mode", Priority: 1),
-                    new("Pool", "string", ".spec.storagePool", Priority: 1),
-                    new("Term", "integer", ".status.term", Priority: 1),
-                    new("Message", "string", ".status.message", Priority: 1),
-                ],
-                Keywords = Keywords(),
-                Rules =
-                [
-                    .. VolumeRules.All.Select(r => new CrdRule("spec", r.Cel, r.Message, r.Path)),
-                    .. VolumeRules.Changes.Select(r => new CrdRule("", r.Cel, r.Message, "spec." + r.Path)),
-                ],
+                ["kind"] = ReplicatedVolume.KindName,
+                ["listKind"] = ReplicatedVolume.KindName + "List",
+                ["plural"] = ReplicatedVolume.Plural,
+                ["singular"] = "replicatedvolume",
+                ["shortNames"] = new JsonArray("rvol"),
+                ["categories"] = new JsonArray("colo"),
             },
-        ],
-    };
-
-    public static JsonObject ToJson() => Document(Description).ToJson();
-
-    /// <param name="withRules">
-    /// False: without the CEL rules, for servers before 1.30. Those before 1.25 know no rules (kubectl and Helm then refuse the field). Those
-    /// before 1.29 know no quantities in them. 1.29 refuses every write of a status if the spec breaks a rule that is younger than the object;
-    /// the volume could not fail over any more. The schema and the operator still hold what they can.
-    /// </param>
-    public static string ToYaml(bool withRules = true)
-    {
-        CrdDescription described = withRules
-            ? Description
-            : Description with { Versions = [.. Description.Versions.Select(v => v with { Rules = [] })] };
-        return Document(described).ToYaml(withRules ? Header : Header + "\nWithout rules in CEL: for Kubernetes before 1.30.");
-    }
-
-    private static CrdDocument Document(CrdDescription described) => new(described, VolumeDocument.JsonOptions, Scalars());
-
-    private static Dictionary<Type, CrdScalar> Scalars() => new()
-    {
-        [typeof(ByteQuantity)] = new(
-            new()
+            ["scope"] = "Namespaced",
+            ["versions"] = new JsonArray(new JsonObject
             {
-                ["anyOf"] = new JsonArray(new JsonObject { ["type"] = "integer" }, new JsonObject { ["type"] = "string" }),
-                ["x-kubernetes-int-or-string"] = true,
-            },
-            new() { ["minimum"] = 0, ["maximum"] = ByteQuantity.MaxPlainBytes, ["maxLength"] = 32, ["pattern"] = ByteQuantity.Pattern }),
-        [typeof(Duration)] = new(
-            new() { ["type"] = "string" },
-            new() { ["maxLength"] = 64, ["pattern"] = Duration.Pattern }),
+                ["name"] = ReplicatedVolume.Version,
+                ["served"] = true,
+                ["storage"] = true,
+                ["subresources"] = new JsonObject { ["status"] = new JsonObject() },
+                ["additionalPrinterColumns"] = Columns(),
+                ["schema"] = new JsonObject { ["openAPIV3Schema"] = SchemaBuilder.Build() },
+            }),
+        },
     };
 
-    /// <summary>The bounds also keep the estimated cost of each CEL rule inside the API server's budget.</summary>
-    private static Dictionary<string, JsonObject> Keywords() => new(StringComparer.Ordinal)
-    {
-        ["metadata.name"] = new() { ["maxLength"] = 63, ["pattern"] = VolumeRules.NamePattern },
-        ["spec.storagePool"] = new() { ["maxLength"] = 63, ["pattern"] = VolumeRules.NamePattern },
-        ["spec.placement.topologyKey"] = new() { ["maxLength"] = 317, ["pattern"] = LabelKeyPattern },
-        ["spec.placement.nodeSelector"] = new() { ["maxProperties"] = 64 },
-        ["spec.placement.nodeSelector{}"] = new() { ["maxLength"] = 63 },
-        ["spec.placement.primaryNode"] = new() { ["maxLength"] = 253, ["pattern"] = NodePattern },
-        ["spec.placement.secondaryNode"] = new() { ["maxLength"] = 253, ["pattern"] = NodePattern },
-        ["spec.resync.maxBytesPerSecond"] = new() { ["minimum"] = 0 },
-        ["spec.verify.maxBytesPerSecond"] = new() { ["minimum"] = 0 },
-        ["spec.source"] = new() { ["maxProperties"] = 1 },
-        ["spec.source.url"] = new() { ["minLength"] = 1, ["maxLength"] = 2048 },
-        ["spec.source.nbd"] = new() { ["minLength"] = 1, ["maxLength"] = 2048 },
-        ["spec.source.pvc"] = new() { ["minLength"] = 1, ["maxLength"] = 253 },
+    private static JsonArray Columns() =>
+    [
+        Column("Phase", "string", ".status.phase"),
+        Column("Primary", "string", ".status.currentPrimary"),
+        Column("Secondary", "string", ".status.currentSecondary"),
+        Column("Sync", "string", ".status.secondaryState", "State of the secondary."),
+        Column("Checkpoint", "date", ".status.checkpoint.lastTime", "Time since the last checkpoint."),
+        Column("Size", "string", ".spec.size"),
+        Column("Age", "date", ".metadata.creationTimestamp"),
+        Column("Mode", "string", ".spec.mode", onlyWide: true),
+        Column("Pool", "string", ".spec.storagePool", onlyWide: true),
+        Column("Term", "integer", ".status.term", onlyWide: true),
+        Column("Message", "string", ".status.message", onlyWide: true),
+    ];
 
-        // A rule reads it. Any size fits.
-        ["status.size"] = new() { ["maxLength"] = 32 },
-
-        // What lists are merged by when two managers apply; no bounds: a status that is refused is worse than a long one.
-        ["status.replicas"] = new() { ["x-kubernetes-list-type"] = "map", ["x-kubernetes-list-map-keys"] = new JsonArray("node") },
-        ["status.conditions"] = new() { ["x-kubernetes-list-type"] = "map", ["x-kubernetes-list-map-keys"] = new JsonArray("type") },
-        ["status.errors"] = new() { ["x-kubernetes-list-type"] = "atomic" },
-        ["status.conditions[].status"] = new() { ["enum"] = new JsonArray("True", "False", "Unknown") },
-    };
+    private static JsonObject Column(string name, string type, string path, string? description = null, bool onlyWide = false) =>
+        new JsonObject().With(
+            ("name", name), ("type", type), ("jsonPath", path), ("description", description), ("priority", onlyWide ? 1 : null));
 }

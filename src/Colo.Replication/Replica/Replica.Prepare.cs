@@ -67,7 +67,7 @@ public sealed partial class Replica
         {
             // A repeated call. The peer's address or a setting may have changed.
             await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
-            primary?.LimitResync(spec.ResyncBytesPerSecond);
+            primary?.Apply(spec);
             secondary?.Apply(spec);
             return false;
         }

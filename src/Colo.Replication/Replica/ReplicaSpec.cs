@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Colo.Contracts;
 
 namespace Colo.Replication;
@@ -22,8 +23,20 @@ public sealed record ReplicaSpec(
     string PlainExportName,
     bool GuestTcp,
     bool ArbiterKubernetes = false,
-    bool WithoutCheckpoints = false)
+    bool WithoutCheckpoints = false,
+    ReplicaSettings? ReceivedSettings = null)
 {
+    /// <summary>
+    /// The sections of the volume's spec. Older operators send, and older agents store, only <see cref="Buffer"/> and
+    /// <see cref="ResyncBytesPerSecond"/>. All other fields then have their defaults.
+    /// </summary>
+    [JsonIgnore]
+    public ReplicaSettings Settings => ReceivedSettings ?? new()
+    {
+        Buffer = new() { Medium = Buffer.Medium, SizeLimit = new(Buffer.LimitBytes), OnFull = Buffer.OnFull },
+        Resync = new() { MaxBytesPerSecond = ResyncBytesPerSecond },
+    };
+
     /// <summary>The part of a status that does not change by itself.</summary>
     public void Fill(VolumeStatus status)
     {
@@ -33,6 +46,7 @@ public sealed record ReplicaSpec(
         status.Term = Term;
         status.SizeBytes = SizeBytes;
         status.BufferLimitBytes = Buffer.LimitBytes;
+        status.SettingsHash = Settings.Hash;
         status.RecoveryPoint = RecoveryPoint;
         status.Peer = Peer is null
             ? null

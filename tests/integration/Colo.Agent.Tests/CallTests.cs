@@ -36,6 +36,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     [InlineData("peer.node")]
     [InlineData("arbiter.directory")]
     [InlineData("resync.max_bytes_per_second")]
+    [InlineData("settings: buffer.sizeLimit")]
     [InlineData("guest_tcp")]
     public async Task Bad_input_names_the_field(string field)
     {
@@ -53,6 +54,7 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
             case "peer.node": request.Peer = new Peer { Node = new string('n', 300), ReplicationAddress = "b:1" }; break;
             case "arbiter.directory": request.Arbiter = new Arbiter { Directory = "/" + new string('d', 5000) }; break;
             case "resync.max_bytes_per_second": request.Resync = new Resync { MaxBytesPerSecond = -1 }; break;
+            case "settings: buffer.sizeLimit": request.Settings = """{"buffer": {"sizeLimit": "1Ki"}}"""; break;
             default: request.GuestTcp = true; break;
         }
 

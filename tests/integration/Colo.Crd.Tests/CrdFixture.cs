@@ -16,24 +16,22 @@ public abstract class CrdFixture : IAsyncLifetime
 
     public Kubectl Admin => Server.Admin;
 
-    /// <summary>Whether this server is given the CRD with rules: 1.30 and later.</summary>
+    /// <summary>Whether the server evaluates CEL rules. Kubernetes 1.20 drops them from the CRD.</summary>
     public bool KnowsRules { get; private set; }
 
-    public static string File(bool withRules) => Path.Combine(
-        Built.Repository, "crds", withRules ? "." : "without-rules", "colo.dev_replicatedvolumes.yaml");
+    public static string File { get; } = Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");
 
     public async ValueTask InitializeAsync()
     {
-
         await StartAsync();
         JsonNode version = (await Admin.JsonAsync("version"))["serverVersion"]!;
         KnowsRules = int.Parse(((string)version["minor"]!).TrimEnd('+'), CultureInfo.InvariantCulture) >= 30;
-        await InstallAsync(Server, KnowsRules);
+        await InstallAsync(Server, File, validate: KnowsRules);
     }
 
-    public static async Task InstallAsync(KubeApiServer server, bool withRules)
+    public static async Task InstallAsync(KubeApiServer server, string file, bool validate = true)
     {
-        await server.Admin.OutputAsync("apply", "-f", File(withRules));
+        await server.Admin.OutputAsync("apply", validate ? "--validate=true" : "--validate=false", "-f", file);
         await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
 
         // `kubectl explain` believes an older list of the server's resources. This makes it ask again.
@@ -71,7 +69,7 @@ public abstract class CrdFixture : IAsyncLifetime
     private static string Volumes(string space) => $"/apis/colo.dev/v1alpha1/namespaces/{space}/replicatedvolumes";
 }
 
-/// <summary>A whole Kubernetes, and the oldest that we support: 1.20, unless KUBEBUILDER_ASSETS names another.</summary>
+/// <summary>The kube-apiserver that the other integration tests use. It is 1.20, unless KUBEBUILDER_ASSETS names another.</summary>
 public sealed class OldestKubernetes : CrdFixture
 {
     public KubeApiServerFixture Kube { get; } = new();

@@ -1,28 +1,18 @@
 using System.Text.Json.Nodes;
 using Colo.Operator.Crd;
+using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
 /// <summary>crds/ is what the classes say, byte by byte.</summary>
 public sealed class GeneratedFileTests
 {
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task The_committed_file_is_what_the_classes_generate(bool withRules) =>
-        (await File.ReadAllTextAsync(CrdFixture.File(withRules), TestContext.Current.CancellationToken))
-            .ShouldBe(ReplicatedVolumeCrd.ToYaml(withRules), "run `make crds`");
+    [Fact]
+    public void The_committed_CRD_is_up_to_date() => File.ReadAllText(CrdFixture.File).ShouldBe(ReplicatedVolumeCrd.ToYaml(), "run `make crds`");
 
     [Fact]
-    public async Task The_two_files_differ_by_the_rules_alone()
-    {
-        string[] with = await File.ReadAllLinesAsync(CrdFixture.File(withRules: true), TestContext.Current.CancellationToken);
-        string[] without = await File.ReadAllLinesAsync(CrdFixture.File(withRules: false), TestContext.Current.CancellationToken);
-        without.Except(with, StringComparer.Ordinal).ShouldHaveSingleItem().ShouldStartWith("# Without rules");
-        with.Except(without, StringComparer.Ordinal).ShouldAllBe(l =>
-            l.TrimStart().StartsWith("x-kubernetes-validations:") || l.TrimStart().StartsWith("- rule:") ||
-            l.TrimStart().StartsWith("message:") || l.TrimStart().StartsWith("fieldPath:"));
-    }
+    public void The_committed_field_reference_is_up_to_date() =>
+        File.ReadAllText(Path.Combine(Built.Repository, "docs", "api.md")).ShouldBe(FieldReference.ToMarkdown(), "run `make crds`");
 
     [Fact]
     public void Every_field_says_what_it_is_for()

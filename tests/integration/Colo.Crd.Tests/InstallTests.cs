@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Testing;
 
 namespace Colo.Crd.Tests;
 
@@ -18,22 +17,6 @@ public abstract class InstallTests(CrdFixture crd)
         conditions.ShouldNotContainKey("NonStructuralSchema");
     }
 
-    /// <summary>Why there are two files.</summary>
-    [Fact]
-    public async Task The_file_with_rules_is_for_servers_that_know_them_and_kubectl_says_so_to_others()
-    {
-        ToolResult applied = await crd.Admin.RunAsync("apply", "--dry-run=server", "-f", CrdFixture.File(withRules: true));
-        if (crd.KnowsRules)
-        {
-            applied.EnsureSuccess();
-        }
-        else
-        {
-            applied.ExitCode.ShouldNotBe(0);
-            applied.Error.ShouldContain("x-kubernetes-validations");
-        }
-    }
-
     [Theory]
     [InlineData("rvol")]
     [InlineData("replicatedvolume")]
@@ -48,12 +31,12 @@ public abstract class InstallTests(CrdFixture crd)
 
     [Theory]
     [InlineData("rvol", "A disk of a virtual machine that is kept on two nodes")]
-    [InlineData("rvol.spec", "This version cannot change it")]
+    [InlineData("rvol.spec", "cannot be changed by this version")]
     [InlineData("rvol.spec.size", "a multiple of 4Ki")]
-    [InlineData("rvol.spec.failover.heartbeatTimeout", "silent, by the observer's own clock")]
+    [InlineData("rvol.spec.failover.heartbeatTimeout", "before a failover starts. This field must be from 500ms to 5m")]
     [InlineData("rvol.spec.mode", "MicroCheckpoint: VM state is saved")]
-    [InlineData("rvol.status.conditions.reason", "One word in CamelCase for programs")]
-    [InlineData("rvol.status.replicas", "Whether it holds every acknowledged write")]
+    [InlineData("rvol.status.conditions.reason", "Machine-readable reason")]
+    [InlineData("rvol.status.replicas", "Whether the replica holds every acknowledged write")]
     public async Task Explain_shows_the_doc_comments(string field, string says)
     {
         string text = await crd.Admin.OutputAsync("explain", field, "--api-version=colo.dev/v1alpha1");

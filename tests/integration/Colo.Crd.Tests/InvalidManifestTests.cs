@@ -44,6 +44,7 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': '1Gi', 'failover': {'policy': 'Sometimes'}}", "spec.failover.policy: Unsupported value: \"Sometimes\"")]
     [InlineData("{'size': '1Gi', 'failover': {'recoveryPoint': 'Yesterday'}}", "spec.failover.recoveryPoint: Unsupported value: \"Yesterday\"")]
     [InlineData("{'size': '1Gi', 'failover': {'heartbeatTimeout': 'soon'}}", "spec.failover.heartbeatTimeout: Invalid value: \"soon\"")]
+    [InlineData("{'size': '1Gi', 'failover': {'replaceAfter': 'soon'}}", "spec.failover.replaceAfter: Invalid value: \"soon\"")]
     [InlineData("{'size': '1Gi', 'resync': {'maxBytesPerSecond': -1}}", "spec.resync.maxBytesPerSecond: Invalid value: -1")]
     [InlineData("{'size': '1Gi', 'resync': {'maxBytesPerSecond': '1Mi'}}", "spec.resync.maxBytesPerSecond: Invalid value: \"string\"")]
     [InlineData("{'size': '1Gi', 'verify': {'interval': 'weekly'}}", "spec.verify.interval: Invalid value: \"weekly\"")]
@@ -98,12 +99,13 @@ public abstract class InvalidManifestTests(CrdFixture crd)
         }
     }
 
+    /// <summary>BoundsTests covers the rules that come from attributes.</summary>
     [Fact]
-    public void Every_rule_is_broken_by_one_of_these_manifests_or_said_by_the_schema_as_well()
+    public void Every_handwritten_rule_is_broken_by_one_of_these_manifests()
     {
-        string[] alsoInTheSchema = ["storagePool", "resync.maxBytesPerSecond", "verify.maxBytesPerSecond"];
         HashSet<VolumeRule> broken = [.. OnlyRules.SelectMany(row => VolumeRules.All.Where(r => !r.Holds(Spec(row.Data.Item1))))];
-        VolumeRules.All.Except(broken).Select(r => r.Path).ShouldBe(alsoInTheSchema, ignoreOrder: true);
+        IEnumerable<(string, string)> generated = SpecField.All.SelectMany(f => f.Limits, (f, limit) => (f.Path, limit.Message));
+        VolumeRules.All.Except(broken).Select(r => (r.Path, r.Message)).Except(generated).ShouldBeEmpty();
     }
 
     public static TheoryData<string, string> OnlyRules => new()

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Colo.Operator.Crd;
 using Colo.Testing;
 using Colo.Testing.Kube;
 
@@ -17,7 +18,9 @@ public sealed class OlderVolumeTests
     {
         using TempDirectory policies = new();
         await using KubeApiServer server = await KubeApiServer.StartForCustomResourcesAsync(policies.Path);
-        await CrdFixture.InstallAsync(server, withRules: false);
+        using TempDirectory older = new();
+        await File.WriteAllTextAsync(older.File("crd.json"), CrdWithoutRules());
+        await CrdFixture.InstallAsync(server, older.File("crd.json"));
         string[] specs = [.. InvalidManifestTests.OnlyRules.Select(row => row.Data.Item1).Append("{'size': '1.5Gi'}")];
         for (int i = 0; i < specs.Length; i++)
         {
@@ -26,7 +29,7 @@ public sealed class OlderVolumeTests
             (await server.SendAsync(HttpMethod.Post, Volumes, volume)).IsSuccess.ShouldBeTrue(specs[i]);
         }
 
-        await CrdFixture.InstallAsync(server, withRules: true);
+        await CrdFixture.InstallAsync(server, CrdFixture.File);
         await Eventually.TrueAsync(
             async () => !(await server.SendAsync(HttpMethod.Post, Volumes + "?dryRun=All", Given.Volume("{'size': '1000'}"))).IsSuccess,
             "the rules are in force");
@@ -43,5 +46,14 @@ public sealed class OlderVolumeTests
                 written.IsSuccess.ShouldBeTrue($"{specs[i]}: {written.Body.ToJsonString()}");
             }
         }
+    }
+
+    private static string CrdWithoutRules()
+    {
+        JsonObject crd = ReplicatedVolumeCrd.ToJson();
+        JsonObject schema = crd["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!.AsObject();
+        schema.Remove("x-kubernetes-validations");
+        schema["properties"]!["spec"]!.AsObject().Remove("x-kubernetes-validations");
+        return crd.ToJsonString();
     }
 }

@@ -93,10 +93,11 @@ public abstract class StatusTests(CrdFixture crd)
     {
         string space = await NewVolumeAsync();
         await WriteStatusAsync(space, Full);
-        foreach (Kubernetes.Crd.CrdColumn column in Operator.Crd.ReplicatedVolumeCrd.Description.Versions[0].Columns)
+        JsonNode version = Operator.Crd.ReplicatedVolumeCrd.ToJson()["spec"]!["versions"]![0]!;
+        foreach (JsonNode? column in version["additionalPrinterColumns"]!.AsArray())
         {
-            (await crd.Admin.OutputAsync("get", "rvol", "disk", "-n", space, "-o", $"jsonpath={{{column.JsonPath}}}")).Trim()
-                .ShouldNotBeEmpty(column.Name);
+            (await crd.Admin.OutputAsync("get", "rvol", "disk", "-n", space, "-o", $"jsonpath={{{column!["jsonPath"]}}}")).Trim()
+                .ShouldNotBeEmpty((string?)column["name"]);
         }
     }
 

@@ -29,7 +29,7 @@ public sealed class ColoCluster : IAsyncLifetime
     /// <summary>The one without CEL rules, which this API server does not know.</summary>
     internal static async Task InstallCrdAsync(KubeApiServer server)
     {
-        await server.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "without-rules", "colo.dev_replicatedvolumes.yaml"));
+        await server.Admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
         await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev");
     }
 

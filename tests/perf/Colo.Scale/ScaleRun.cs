@@ -33,7 +33,7 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
     public async Task<ScaleResult> RunAsync()
     {
         await using KubeApiServer api = await KubeApiServer.StartAsync();
-        (await api.Admin.RunAsync("apply", "-k", Path.Combine(Built.Repository, "crds", "without-rules"))).EnsureSuccess();
+        (await api.Admin.RunAsync("apply", "--validate=false", "-k", Path.Combine(Built.Repository, "crds"))).EnsureSuccess();
         (await api.Admin.RunAsync("create", "namespace", SimulatedFleet.Namespace)).EnsureSuccess();
         (await api.Admin.RunAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s")).EnsureSuccess();
         using Kubernetes client = new(KubernetesClientConfiguration.BuildConfigFromConfigFile(api.AdminKubeconfig));

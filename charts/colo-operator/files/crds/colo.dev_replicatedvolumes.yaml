@@ -1,4 +1,4 @@
-# Generated from src/Colo.Contracts and src/Colo.Operator/Crd by `make crds`; a test fails where it differs from them.
+# Generated from src/Colo.Contracts by `make crds`. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -34,7 +34,7 @@ spec:
     - name: Sync
       type: string
       jsonPath: .status.secondaryState
-      description: What the record says of the second copy.
+      description: State of the secondary.
     - name: Checkpoint
       type: date
       jsonPath: .status.checkpoint.lastTime
@@ -63,16 +63,16 @@ spec:
       priority: 1
     schema:
       openAPIV3Schema:
-        description: "A disk of a virtual machine that is kept on two nodes, so that it survives the death of one: what a person asks for (spec) and what is the case (status)."
+        description: A disk of a virtual machine that is kept on two nodes, so that it survives the loss of one.
         type: object
         required:
         - spec
         properties:
           apiVersion:
-            description: Group and version of this form of the object.
+            description: API group and version of the object.
             type: string
           kind:
-            description: The kind of the object.
+            description: Kind of the object.
             type: string
           metadata:
             type: object
@@ -82,13 +82,13 @@ spec:
                 maxLength: 63
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
           spec:
-            description: What a person asks for.
+            description: Desired state of the volume.
             type: object
             required:
             - size
             properties:
               size:
-                description: Size of the disk, a multiple of 4Ki. This version cannot change it.
+                description: Size of the disk, such as 20Gi. This field must be above 0 and a multiple of 4Ki. It must be at most 64Ti. It cannot be changed by this version, except back to the size of the disk.
                 anyOf:
                 - type: integer
                 - type: string
@@ -98,7 +98,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               mode:
-                description: "How much of the VM survives the death of its node. HighAvailability: The VM boots again on the other node. MicroCheckpoint: VM state is saved with each checkpoint. Colo: A secondary VM runs on the other node."
+                description: "How much of the VM survives the loss of its node. HighAvailability: The VM boots again on the other node. MicroCheckpoint: VM state is saved with each checkpoint. Colo: A secondary VM runs on the other node. This field cannot be changed back from Colo."
                 type: string
                 enum:
                 - HighAvailability
@@ -106,24 +106,23 @@ spec:
                 - Colo
                 default: HighAvailability
               storagePool:
-                description: "Where each node keeps its copy: a pool that both nodes are configured with. It cannot be changed."
+                description: Name of the storage pool that holds the replica on each node. This field must be 1 to 63 lower-case letters, digits or '-'. It cannot be changed.
                 type: string
                 maxLength: 63
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                 default: default
               placement:
-                description: Which nodes hold the two copies.
+                description: Selects the nodes for the two replicas.
                 type: object
-                default: {}
                 properties:
                   topologyKey:
-                    description: "The label of nodes whose values differ between the two copies: a host, a zone."
+                    description: The node label whose value must differ between the two nodes, such as topology.kubernetes.io/zone. This field must be a label key.
                     type: string
                     maxLength: 317
                     pattern: "^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$"
                     default: kubernetes.io/hostname
                   nodeSelector:
-                    description: Labels that both nodes have.
+                    description: Labels that both nodes must have. This field must be at most 64 entries with values of at most 63 characters.
                     type: object
                     additionalProperties:
                       type: string
@@ -131,31 +130,31 @@ spec:
                     maxProperties: 64
                     default: {}
                   primaryNode:
-                    description: "The node for the primary. Empty: the operator chooses. If the node exists but cannot take the volume, the operator chooses another one. If no node has this name, the volume is not placed. If it is changed to the node of the secondary, the operator switches the volume over."
+                    description: The node for the primary. If it is empty, or the node cannot take the volume, the operator chooses a node. If no node has this name, the volume is not placed. If you change it to the node of the secondary, the operator switches the volume over. This field must be a node name or empty.
                     type: string
                     maxLength: 253
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
                     default: ""
                   secondaryNode:
-                    description: "The node for the secondary. Empty: the operator chooses. The operator considers it when it places a copy. A change alone moves nothing."
+                    description: The node for a new secondary. If it is empty, the operator chooses a node. A change does not move a replica. This field must be a node name or empty. It must differ from placement.primaryNode.
                     type: string
                     maxLength: 253
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
                     default: ""
-              buffer:
-                description: Where the secondary keeps what came since the last checkpoint, and how much of it there may be.
-                type: object
                 default: {}
+              buffer:
+                description: The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint.
+                type: object
                 properties:
                   medium:
-                    description: "What the buffer is kept in. Memory: A tmpfs. Disk: The storage pool itself."
+                    description: "Storage medium of the buffer. Memory: A tmpfs. Disk: The volume's storage pool."
                     type: string
                     enum:
                     - Memory
                     - Disk
                     default: Memory
                   sizeLimit:
-                    description: The most that the buffer may take on the secondary's node, 4Mi to 64Gi.
+                    description: Maximum size of the buffer on the secondary's node. This field must be at least 4Mi. It must be at most 64Gi.
                     anyOf:
                     - type: integer
                     - type: string
@@ -166,160 +165,152 @@ spec:
                     pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
                     default: "2Gi"
                   onFull:
-                    description: "What happens when the buffer reaches its limit. Checkpoint: A checkpoint is taken at once. Until it is complete, a failover can only give the latest write. Detach: The secondary is marked Stale, and the primary goes on alone."
+                    description: "What happens when the buffer reaches its limit. Checkpoint: A checkpoint is taken at once. Until it is complete, the only recovery point is LatestWrite. Detach: The secondary is marked Stale, and the primary continues without it."
                     type: string
                     enum:
                     - Checkpoint
                     - Detach
                     default: Checkpoint
-              checkpoint:
-                description: When the secondary's disk is brought to the primary's state.
-                type: object
                 default: {}
+              checkpoint:
+                description: A checkpoint is a state of the disk to which a failover can return.
+                type: object
                 properties:
                   interval:
-                    description: "Time between checkpoints, at least 100ms. 0s: only when asked for, and under buffer pressure. Left out: 30s if a failover gives the last checkpoint; otherwise the volume takes none and needs no buffer."
+                    description: Time between checkpoints. A nearly full buffer can cause one earlier. The default is 30s if the recovery point is LastCheckpoint. Otherwise a volume without this field takes no checkpoints and needs no buffer. This field must be 0 (only on request) or at least 100ms. It must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                   quiesce:
-                    description: "Who brings the guest's filesystems to rest around a checkpoint. None: Nobody: the checkpoint is what a power loss would leave. GuestAgent: The guest's agent freezes its filesystems around a checkpoint."
+                    description: "Whether the guest's filesystems are frozen during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them."
                     type: string
                     enum:
                     - None
                     - GuestAgent
                     default: None
-              failover:
-                description: What happens when the primary's node is lost.
-                type: object
                 default: {}
+              failover:
+                description: What the operator does if a node is lost.
+                type: object
                 properties:
                   policy:
-                    description: "Who decides on a failover. Automatic: The control plane, once the primary is lost and the secondary is in sync. Manual: A person."
+                    description: "Who starts a failover. Automatic: The operator starts it if the primary is lost and the secondary is in sync. Manual: You start it with `kubectl colo failover`."
                     type: string
                     enum:
                     - Automatic
                     - Manual
                     default: Automatic
                   recoveryPoint:
-                    description: "Which state the surviving copy is taken over in. Left out: LatestWrite in mode HighAvailability, else LastCheckpoint. LatestWrite: The disk with every write that the guest saw acknowledged. LastCheckpoint: The disk as of the last checkpoint, with the secondary VM's own writes."
+                    description: "State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes. LatestWrite: The disk has every acknowledged write. LastCheckpoint: The disk returns to the last checkpoint, plus the secondary VM's own writes. This field must be LastCheckpoint unless the mode is HighAvailability, because the saved VM state matches only that disk."
                     type: string
                     enum:
                     - LatestWrite
                     - LastCheckpoint
                   heartbeatTimeout:
-                    description: "How long an agent must have been silent, by the observer's own clock, before a failover is tried: 500ms to 5m."
+                    description: How long the primary's agent must be unreachable, by the operator's clock, before a failover starts. This field must be from 500ms to 5m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                   replaceAfter:
-                    description: "How long the node of the second copy may stay away before the copy is rebuilt on another node: 30s or more, 0 for never. If it returns earlier, only changed blocks are copied."
+                    description: How long the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. This field must be 0 (never) or at least 30s.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "10m"
-              resync:
-                description: How a copy that fell behind is brought up to date.
-                type: object
                 default: {}
+              resync:
+                description: A resync copies the blocks that the secondary lacks from the primary.
+                type: object
                 properties:
                   maxBytesPerSecond:
-                    description: "The most that a resync may send. Zeroes do not count, and a change applies at once. 0: no limit."
+                    description: Maximum rate at which a resync sends data. Zeroes do not count. A change applies at once. This field must be 0 (no limit) or more.
                     type: integer
                     format: int64
                     minimum: 0
                     default: 0
-              verify:
-                description: How the two copies are compared with each other.
-                type: object
                 default: {}
+              verify:
+                description: A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.
+                type: object
                 properties:
                   interval:
-                    description: "Time between two comparisons, at least 1m. 0s: only on request."
+                    description: Time between two verifies. This field must be 0 (only on request) or at least 1m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "168h"
                   maxBytesPerSecond:
-                    description: "The most that a comparison reads from each copy in a second. Holes do not count, and a change applies at once. 0: no limit."
+                    description: Maximum rate at which a verify reads each replica. Holes do not count. A change applies at once. This field must be 0 (no limit) or more.
                     type: integer
                     format: int64
                     minimum: 0
                     default: 67108864
-              source:
-                description: "What a new volume is filled from. Not supported by this version: a new volume is empty."
-                type: object
                 default: {}
+              source:
+                description: "Initial content of a new volume. This field is not supported by this version: leave it out, and copy the image into the new volume through its NBD endpoint."
+                type: object
                 properties:
                   url:
-                    description: An image to fetch over HTTP.
+                    description: HTTP URL of an image to copy. This field must be 1 to 2048 characters long.
                     type: string
                     minLength: 1
                     maxLength: 2048
                   nbd:
-                    description: An NBD export to copy, as an NBD URI.
+                    description: URI of an NBD export to copy. This field must be 1 to 2048 characters long.
                     type: string
                     minLength: 1
                     maxLength: 2048
                   pvc:
-                    description: A PersistentVolumeClaim of the same namespace to copy.
+                    description: Name of a PersistentVolumeClaim in the same namespace to copy. This field must be 1 to 253 characters long.
                     type: string
                     minLength: 1
                     maxLength: 253
+                default: {}
                 maxProperties: 1
             x-kubernetes-validations:
             - rule: "type(self.size) == int || (type(self.size) == string && isQuantity(self.size)) ? (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).isGreaterThan(quantity('64Ti')) || ((type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).isGreaterThan(quantity('0')) && (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).compareTo(quantity('0').add(int((type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).asApproximateFloat() / 4096.0 + 0.5) * 4096)) == 0) : true"
               message: must be above 0 and a multiple of 4Ki
               fieldPath: .size
-            - rule: "type(self.size) == int || (type(self.size) == string && isQuantity(self.size)) ? !(type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).isGreaterThan(quantity('64Ti')) : true"
+            - rule: "type(self.size) == int || (type(self.size) == string && isQuantity(self.size)) ? (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).compareTo(quantity('64Ti')) <= 0 : true"
               message: must be at most 64Ti
               fieldPath: .size
-            - rule: "self.storagePool.matches('^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$')"
-              message: must be lower-case letters, digits and '-', 1 to 63 of them
-              fieldPath: .storagePool
-            - rule: "self.placement.primaryNode == '' || self.placement.primaryNode != self.placement.secondaryNode"
-              message: must be another node than placement.primaryNode
-              fieldPath: .placement.secondaryNode
-            - rule: "type(self.buffer.sizeLimit) == int || (type(self.buffer.sizeLimit) == string && isQuantity(self.buffer.sizeLimit)) ? !(type(self.buffer.sizeLimit) == int ? quantity('0').add(int(self.buffer.sizeLimit)) : quantity(self.buffer.sizeLimit)).isLessThan(quantity('4Mi')) : true"
+            - rule: "type(self.buffer.sizeLimit) == int || (type(self.buffer.sizeLimit) == string && isQuantity(self.buffer.sizeLimit)) ? (type(self.buffer.sizeLimit) == int ? quantity('0').add(int(self.buffer.sizeLimit)) : quantity(self.buffer.sizeLimit)).compareTo(quantity('4Mi')) >= 0 : true"
               message: must be at least 4Mi
               fieldPath: .buffer.sizeLimit
-            - rule: "type(self.buffer.sizeLimit) == int || (type(self.buffer.sizeLimit) == string && isQuantity(self.buffer.sizeLimit)) ? !(type(self.buffer.sizeLimit) == int ? quantity('0').add(int(self.buffer.sizeLimit)) : quantity(self.buffer.sizeLimit)).isGreaterThan(quantity('64Gi')) : true"
+            - rule: "type(self.buffer.sizeLimit) == int || (type(self.buffer.sizeLimit) == string && isQuantity(self.buffer.sizeLimit)) ? (type(self.buffer.sizeLimit) == int ? quantity('0').add(int(self.buffer.sizeLimit)) : quantity(self.buffer.sizeLimit)).compareTo(quantity('64Gi')) <= 0 : true"
               message: must be at most 64Gi
               fieldPath: .buffer.sizeLimit
-            - rule: "!has(self.checkpoint.interval) || (!self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) == duration('0s') || duration(self.checkpoint.interval) >= duration('100ms'))"
-              message: must be 0 (only when asked for) or at least 100ms
+            - rule: "!has(self.checkpoint.interval) || (!self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) == duration('0') || duration(self.checkpoint.interval) >= duration('100ms'))"
+              message: must be 0 (only on request) or at least 100ms
               fieldPath: .checkpoint.interval
-            - rule: "(!self.failover.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.failover.heartbeatTimeout) >= duration('500ms') && duration(self.failover.heartbeatTimeout) <= duration('5m'))"
+            - rule: "!self.failover.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.failover.heartbeatTimeout) >= duration('500ms') && duration(self.failover.heartbeatTimeout) <= duration('5m')"
               message: must be from 500ms to 5m
               fieldPath: .failover.heartbeatTimeout
-            - rule: "duration(self.failover.replaceAfter) == duration('0s') || duration(self.failover.replaceAfter) >= duration('30s')"
+            - rule: "!self.failover.replaceAfter.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.failover.replaceAfter) == duration('0') || duration(self.failover.replaceAfter) >= duration('30s')"
               message: must be 0 (never) or at least 30s
               fieldPath: .failover.replaceAfter
-            - rule: "self.mode == 'HighAvailability' || !has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LastCheckpoint'"
-              message: "must be LastCheckpoint in this mode: the saved VM state belongs to the disk of the last checkpoint"
-              fieldPath: .failover.recoveryPoint
-            - rule: "self.mode == 'HighAvailability' || !has(self.checkpoint.interval) || (!self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) > duration('0s'))"
-              message: "must not be 0 in this mode: failover gives the last checkpoint"
-              fieldPath: .checkpoint.interval
-            - rule: "self.resync.maxBytesPerSecond >= 0"
-              message: must be 0 (no limit) or more
-              fieldPath: .resync.maxBytesPerSecond
-            - rule: "(!self.verify.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.verify.interval) == duration('0s') || duration(self.verify.interval) >= duration('1m'))"
+            - rule: "!self.verify.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.verify.interval) == duration('0') || duration(self.verify.interval) >= duration('1m')"
               message: must be 0 (only on request) or at least 1m
               fieldPath: .verify.interval
-            - rule: "self.verify.maxBytesPerSecond >= 0"
-              message: must be 0 (no limit) or more
-              fieldPath: .verify.maxBytesPerSecond
+            - rule: "self.placement.primaryNode == '' || self.placement.primaryNode != self.placement.secondaryNode"
+              message: must differ from placement.primaryNode
+              fieldPath: .placement.secondaryNode
+            - rule: "self.mode == 'HighAvailability' || !has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LastCheckpoint'"
+              message: must be LastCheckpoint unless the mode is HighAvailability, because the saved VM state matches only that disk
+              fieldPath: .failover.recoveryPoint
+            - rule: "self.mode == 'HighAvailability' || !has(self.checkpoint.interval) || !self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) > duration('0s')"
+              message: must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint
+              fieldPath: .checkpoint.interval
             - rule: "!has(self.source.url) && !has(self.source.nbd) && !has(self.source.pvc)"
               message: "is not supported by this version: leave it out, and copy the image into the new volume through its NBD endpoint"
               fieldPath: .source
           status:
-            description: What is the case; written by the control plane alone.
+            description: Current state of the volume. The operator and the agents write it.
             type: object
             properties:
               phase:
-                description: The state of the whole volume in one word.
+                description: Summary of the volume's state. It is not updated while no operator runs.
                 type: string
                 enum:
                 - Pending
@@ -331,26 +322,26 @@ spec:
                 - Faulted
                 - Deleting
               message:
-                description: Why the phase is what it is, in one sentence.
+                description: Explanation of the phase.
                 type: string
               term:
-                description: Rises with every change of who may write; never falls.
+                description: The term increases with every change of the primary. Replicas reject writes of an older term.
                 type: integer
                 format: int64
               currentPrimary:
-                description: The node whose copy the guest writes to; nobody else may acknowledge a write of this term.
+                description: The node of the primary. Only this node may acknowledge writes in this term.
                 type: string
               targetPrimary:
-                description: Differs from currentPrimary while a failover or a switchover is under way.
+                description: The node that is to be the primary. It differs from currentPrimary during a failover or switchover.
                 type: string
               observedPrimaryNode:
-                description: "The placement.primaryNode that was last taken up: another one in the spec is a switchover still to be done. Null: none yet."
+                description: The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.
                 type: string
               currentSecondary:
-                description: The node that holds the second copy.
+                description: The node of the secondary.
                 type: string
               secondaryState:
-                description: "What the record says of the second copy: only InSync may take over without losing a write. None: There is no second copy. Syncing: It is being filled. InSync: It has every acknowledged write, so it may take over. Stale: It misses acknowledged writes."
+                description: "State of the secondary. None: The volume has no secondary. Syncing: A resync is running. InSync: It has every acknowledged write, so it may take over. Stale: It lacks acknowledged writes."
                 type: string
                 enum:
                 - None
@@ -358,27 +349,27 @@ spec:
                 - InSync
                 - Stale
               recordRevision:
-                description: Counts the writes of the record. Left out where the record is kept elsewhere (a file, in coloctl local).
+                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
               recordId:
-                description: Random, created with the record and never changed. Each replica stores it and refuses calls for another record.
+                description: Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.
                 type: string
               initialized:
                 description: Whether a guest may have written to the volume. From then on its primary never starts with an empty disk.
                 type: boolean
               recordContent:
-                description: Names the data that both copies had when they were last in sync. A copy that never had it is an older one, and does not serve.
+                description: Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
                 type: string
               size:
-                description: Size of the disk. Left out until there is one.
+                description: Size of the disk. Absent until the disk is created.
                 anyOf:
                 - type: integer
                 - type: string
                 x-kubernetes-int-or-string: true
                 maxLength: 32
               replicas:
-                description: One entry for each node that holds a copy, or held one and has not given it back.
+                description: One entry for each node that holds a replica, including former replicas that are not deleted yet.
                 type: array
                 items:
                   type: object
@@ -389,43 +380,43 @@ spec:
                       description: Name of the node.
                       type: string
                     podIP:
-                      description: Where its agent answers.
+                      description: IP address of the node's agent.
                       type: string
                     role:
-                      description: What this copy is used as.
+                      description: Role of the replica.
                       type: string
                       enum:
                       - None
                       - Primary
                       - Secondary
                     state:
-                      description: What the agent itself says, or Unreachable.
+                      description: The state that the agent reports, or Unreachable.
                       type: string
                     online:
-                      description: Whether its agent answers and its storage works. Online and in sync are two things; both are shown.
+                      description: Whether the agent is reachable and its storage works. An online replica may still be out of sync.
                       type: boolean
                     inSync:
-                      description: Whether it holds every acknowledged write.
+                      description: Whether the replica holds every acknowledged write.
                       type: boolean
                     term:
                       description: The highest term this replica has seen.
                       type: integer
                       format: int64
                     generationID:
-                      description: Which incarnation of the copy this is; a copy that was made anew has another.
+                      description: Generation ID of the replica. It changes when the replica is rebuilt.
                       type: string
                     lastSeen:
-                      description: When its agent was last heard of.
+                      description: Time of the last report from the agent.
                       type: string
                       format: date-time
                     error:
-                      description: What is wrong with it, in one sentence.
+                      description: Description of the replica's fault.
                       type: string
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - node
               endpoint:
-                description: Where the guest connects.
+                description: The NBD endpoint for the guest.
                 type: object
                 properties:
                   unix:
@@ -435,75 +426,75 @@ spec:
                     description: Host and port.
                     type: string
                   uri:
-                    description: "As NBD clients take it: nbd+unix:///export?socket=/path."
+                    description: "URI for NBD clients, such as nbd+unix:///export?socket=/path."
                     type: string
                   secondaryUri:
-                    description: What the secondary VM sees, where it is exported.
+                    description: URI of the secondary VM's disk, if it is exported.
                     type: string
               checkpoint:
-                description: The last checkpoint, and what came since.
+                description: The last checkpoint.
                 type: object
                 properties:
                   sequence:
-                    description: How many checkpoints there were.
+                    description: Number of completed checkpoints.
                     type: integer
                     format: int64
                   lastTime:
-                    description: When the last one was done.
+                    description: Time of the last checkpoint.
                     type: string
                     format: date-time
                   lastPause:
-                    description: How long the guest's writes were held for it.
+                    description: How long the last checkpoint paused the guest's writes.
                     type: string
                   bufferedBytes:
-                    description: What the secondary holds in its buffer since then.
+                    description: Amount of data that the secondary has buffered since the last checkpoint.
                     anyOf:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
               buffer:
-                description: How full the secondary's buffer is.
+                description: Usage of the secondary's checkpoint buffer.
                 type: object
                 properties:
                   used:
-                    description: What the buffer takes now.
+                    description: Current size of the buffer.
                     anyOf:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
                   limit:
-                    description: The most that it may take.
+                    description: Maximum size of the buffer.
                     anyOf:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
               resync:
-                description: The resync under way, if any.
+                description: Progress of the running resync.
                 type: object
                 properties:
                   percent:
-                    description: How much is done, 0 to 100.
+                    description: Progress from 0 to 100.
                     type: number
                     format: double
                   bytesRemaining:
-                    description: What is left to copy.
+                    description: Amount of data that remains to be copied.
                     anyOf:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
                   estimatedFinish:
-                    description: When it will be done at the present speed.
+                    description: Estimated time of completion at the current rate.
                     type: string
                     format: date-time
               verify:
-                description: The comparison of the two copies that is running, or the last one.
+                description: The running verify, or the last one.
                 type: object
                 properties:
                   id:
-                    description: "Names this comparison. If it was requested: the value of the request's annotation."
+                    description: ID of the verify. If a user requested it, this is the value of the request's annotation.
                     type: string
                   state:
-                    description: "Whether it is running, or how it ended. Completed: The whole disk was compared, and every difference was repaired. Interrupted: The secondary was detached or lost, or the primary's agent ended. It is repeated within a day. Failed: A copy could not be read, or a difference could not be repaired. NotSupported: The agent of the secondary is too old."
+                    description: "State of the verify. Completed: The whole disk was compared, and every difference was repaired. Interrupted: The secondary was detached or lost, or the primary's agent stopped. The verify is repeated within a day. Failed: A replica could not be read, or a difference could not be repaired. NotSupported: The agent of the secondary is too old."
                     type: string
                     enum:
                     - Running
@@ -522,31 +513,31 @@ spec:
                     - type: string
                     x-kubernetes-int-or-string: true
                   started:
-                    description: When it began.
+                    description: Start time.
                     type: string
                     format: date-time
                   ended:
-                    description: When it ended. Left out while it is running.
+                    description: End time. Absent while the verify runs.
                     type: string
                     format: date-time
                   message:
-                    description: Why it did not complete, in one sentence.
+                    description: The reason why the verify did not complete.
                     type: string
                   lastCompleted:
-                    description: When the last complete comparison ended.
+                    description: End time of the last complete verify.
                     type: string
                     format: date-time
               lastRequest:
-                description: What became of the last request that a person made by an annotation.
+                description: "Result of the last request that a user made with `kubectl colo` or an annotation."
                 type: object
                 required:
                 - verb
                 properties:
                   verb:
-                    description: switchover, checkpoint, failover, resync or verify.
+                    description: "The kind of request: switchover, checkpoint, failover, resync or verify."
                     type: string
                   outcome:
-                    description: "How far it came. Accepted: Taken up, not done yet. Fulfilled: Done. Refused: Nothing was done, and nothing will be. Failed: Taken up, and it could not be done."
+                    description: "Outcome of the request. Accepted: The request is in progress. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
                     type: string
                     enum:
                     - Accepted
@@ -554,37 +545,36 @@ spec:
                     - Refused
                     - Failed
                   message:
-                    description: Why, in one sentence.
+                    description: Explanation of the outcome.
                     type: string
                   time:
-                    description: When it was judged.
+                    description: Time of the outcome.
                     type: string
                     format: date-time
               errors:
-                description: Errors that nobody has cleared yet.
+                description: Replication errors that are not cleared yet.
                 type: array
                 items:
-                  description: One of the seven errors, by number and name; never swallowed until a checkpoint or a person clears it.
                   type: object
                   required:
                   - node
                   properties:
                     node:
-                      description: The node that reported it.
+                      description: The node that reported the error. The cause may be on the other node.
                       type: string
                     number:
-                      description: "1 to 7."
+                      description: Number of the error in the design of COLO block replication, from 1 to 7.
                       type: integer
                       format: int32
                     name:
-                      description: Its name, one word.
+                      description: Machine-readable name of the error.
                       type: string
                     message:
-                      description: What happened, in one sentence.
+                      description: Description of the error.
                       type: string
                 x-kubernetes-list-type: atomic
               conditions:
-                description: "Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull: each with its reason."
+                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied and BufferFull.
                 type: array
                 items:
                   type: object
@@ -594,7 +584,7 @@ spec:
                   - reason
                   properties:
                     type:
-                      description: Which condition this is.
+                      description: Name of the condition.
                       type: string
                     status:
                       description: True, False or Unknown.
@@ -604,24 +594,24 @@ spec:
                       - "False"
                       - Unknown
                     reason:
-                      description: One word in CamelCase for programs.
+                      description: Machine-readable reason in CamelCase.
                       type: string
                     message:
-                      description: The same for people, in one sentence.
+                      description: Human-readable explanation.
                       type: string
                     lastTransitionTime:
-                      description: When the status last became another; a changed reason or message does not move it.
+                      description: Time of the last change of the status. A new reason or message does not change it.
                       type: string
                       format: date-time
                     observedGeneration:
-                      description: The generation of the spec that this condition is about.
+                      description: The metadata.generation on which this condition is based.
                       type: integer
                       format: int64
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
               observedGeneration:
-                description: The generation of the spec that this status is about.
+                description: The metadata.generation on which this status is based.
                 type: integer
                 format: int64
         x-kubernetes-validations:

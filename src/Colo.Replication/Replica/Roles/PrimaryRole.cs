@@ -98,7 +98,7 @@ public sealed class PrimaryRole
                 WaitForSecondary = waitForSecondary,
                 AcceptsOlderCopy = metadata.Current.IsVouchedFor,
                 ArbiterRetryLast = limits.RetryInterval,
-                ResyncBytesPerSecond = spec.ResyncBytesPerSecond,
+                ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
                 ResyncSettleBytes = limits.ResyncSettleBytes,
             },
@@ -199,7 +199,7 @@ public sealed class PrimaryRole
 
     public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
 
-    public void LimitResync(long bytesPerSecond) => replica.ResyncBytesPerSecond = bytesPerSecond;
+    public void Apply(ReplicaSpec spec) => replica.ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond;
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
     public Task StartVerifyAsync(string id, long bytesPerSecond)

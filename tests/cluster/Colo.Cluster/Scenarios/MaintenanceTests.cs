@@ -110,6 +110,7 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 
     private static async Task HelmUpgradeAsync(string tag) => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("helm"),
-        ["--kubeconfig", Site.Kubeconfig, "-n", Site.Namespace, "upgrade", Site.Release, Site.Chart, "--reuse-values", "--set", $"image.tag={tag}"]))
+        ["--kubeconfig", Site.Kubeconfig, "-n", Site.Namespace, "upgrade", Site.Release, Site.Chart, "--reuse-values",
+            "--disable-openapi-validation", "--server-side=false", "--set", $"image.tag={tag}"]))
         .EnsureSuccess();
 }

@@ -8,6 +8,9 @@ namespace Colo.Chart.Tests.Cluster;
 /// Nothing runs its pods.</summary>
 public sealed class InstalledChart : IAsyncLifetime
 {
+    /// <summary>Kubernetes 1.20 does not know the CEL rules of the CRD. Without validation, it drops them.</summary>
+    private static readonly string[] WithoutValidation = ["--disable-openapi-validation", "--server-side=false"];
+
     private KubeApiServer? server;
 
     public KubeApiServer Server => server ?? throw new InvalidOperationException("the runner has not initialized this fixture");
@@ -24,7 +27,7 @@ public sealed class InstalledChart : IAsyncLifetime
     /// <param name="verb">install or upgrade.</param>
     /// <param name="arguments">More of helm's.</param>
     public Task<ToolResult> InstallAsync(string verb, params IReadOnlyList<string> arguments) =>
-        HelmAsync([verb, ColoChart.Release, ColoChart.Folder, .. ColoChart.WithoutPolicies, .. arguments]);
+        HelmAsync([verb, ColoChart.Release, ColoChart.Folder, .. ColoChart.WithoutPolicies, .. WithoutValidation, .. arguments]);
 
     /// <summary>helm as admin in the chart's namespace.</summary>
     public Task<ToolResult> HelmAsync(params IReadOnlyList<string> arguments) =>

@@ -6,7 +6,7 @@ namespace Colo.Chart.Tests.Render;
 /// <summary>What the chart renders, for clusters from 1.20 to today's.</summary>
 public sealed class RenderTests
 {
-    public static TheoryData<int> AllMinorVersions => [.. Enumerable.Range(20, 16)];
+    public static TheoryData<int> AllMinorVersions => [20, .. Enumerable.Range(30, 6)];
 
     [Fact]
     public async Task Helm_lint_finds_nothing()
@@ -30,7 +30,7 @@ public sealed class RenderTests
     [Fact]
     public async Task A_vendors_version_suffix_does_not_confuse_it()
     {
-        (await ColoChart.TemplateAsync("v1.21.14-gke.2700", ColoChart.WithoutPolicies)).Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1");
+        (await ColoChart.TemplateAsync("v1.31.14-gke.2700")).Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1");
         (await ColoChart.TemplateAsync("v1.30.1+k3s1")).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
     }
 
@@ -46,16 +46,19 @@ public sealed class RenderTests
         recent.Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
     }
 
-    [Fact]
-    public async Task A_cluster_older_than_it_supports_is_refused() =>
-        (await ColoChart.TryTemplateAsync("1.19")).Error.ShouldContain("incompatible with Kubernetes v1.19");
+    [Theory]
+    [InlineData("1.19")]
+    [InlineData("1.21")]
+    [InlineData("1.29")]
+    public async Task An_unsupported_cluster_is_refused(string version) =>
+        (await ColoChart.TryTemplateAsync(version)).Error.ShouldContain("incompatible with Kubernetes v" + version);
 
     [Fact]
     public async Task A_cluster_without_admission_policies_needs_a_decision_that_says_what_it_costs()
     {
-        string refused = (await ColoChart.TryTemplateAsync("1.29")).Error;
+        string refused = (await ColoChart.TryTemplateAsync("1.20")).Error;
         refused.ShouldContain("With --set admissionPolicy.enabled=false you accept that the token of one node's agent can make any node the primary of any volume");
-        (await ColoChart.TemplateAsync("1.29", ColoChart.WithoutPolicies)).ShouldNotBeEmpty();
+        (await ColoChart.TemplateAsync("1.20", ColoChart.WithoutPolicies)).ShouldNotBeEmpty();
     }
 
     [Fact]
@@ -144,15 +147,12 @@ public sealed class RenderTests
         ((string?)manifests.Single(m => m.Kind == "DaemonSet").Container["image"]).ShouldBe($"registry.example/x/colo-agent@{digest}");
     }
 
-    [Theory]
-    [InlineData("1.30", "crds")]
-    [InlineData("1.29", "crds/without-rules")]
-    public async Task The_CRD_is_that_of_the_repository_and_outlives_the_release(string kubeVersion, string folder)
+    [Fact]
+    public async Task The_CRD_is_that_of_the_repository_and_outlives_the_release()
     {
-        Manifest rendered = (await ColoChart.TemplateAsync(kubeVersion, kubeVersion == "1.29" ? ColoChart.WithoutPolicies : []))
-            .Single(m => m.Kind == "CustomResourceDefinition");
+        Manifest rendered = (await ColoChart.TemplateAsync("1.30")).Single(m => m.Kind == "CustomResourceDefinition");
         Manifest source = Manifest.Parse(await File.ReadAllTextAsync(Path.Combine(
-            Testing.Local.Built.Repository, folder, "colo.dev_replicatedvolumes.yaml"))).ShouldHaveSingleItem();
+            Testing.Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"))).ShouldHaveSingleItem();
         ((string?)rendered.Content["metadata"]!["annotations"]!["helm.sh/resource-policy"]).ShouldBe("keep");
         JsonNode.DeepEquals(rendered.Spec, source.Spec).ShouldBeTrue();
         (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "crds.install=false")).ShouldNotContain(m => m.Kind == "CustomResourceDefinition");

@@ -43,7 +43,7 @@ internal sealed class OlderAgent : IAsyncDisposable
         private Contracts.Agent.AgentClient Real => new(channel.Value);
 
         public override async Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) =>
-            await Real.PrepareAsync(request, cancellationToken: context.CancellationToken);
+            await Real.PrepareAsync(new PrepareRequest(request) { Settings = "" }, cancellationToken: context.CancellationToken);
 
         public override async Task<VolumeStatus> Start(StartRequest request, ServerCallContext context) =>
             await Real.StartAsync(request, cancellationToken: context.CancellationToken);
@@ -73,6 +73,11 @@ internal sealed class OlderAgent : IAsyncDisposable
         {
             StatusReply reply = await Real.StatusAsync(request, cancellationToken: context.CancellationToken);
             reply.Node.ApiLevel = 0;
+            foreach (VolumeStatus volume in reply.Volumes)
+            {
+                volume.ClearSettingsHash();
+            }
+
             return reply;
         }
 
@@ -81,6 +86,7 @@ internal sealed class OlderAgent : IAsyncDisposable
             using AsyncServerStreamingCall<WatchEvent> call = Real.Watch(request, cancellationToken: context.CancellationToken);
             while (await call.ResponseStream.MoveNext(context.CancellationToken))
             {
+                call.ResponseStream.Current.Status?.ClearSettingsHash();
                 if (call.ResponseStream.Current.EventCase != WatchEvent.EventOneofCase.Node)
                 {
                     await responseStream.WriteAsync(call.ResponseStream.Current, context.CancellationToken);

@@ -84,11 +84,11 @@ public sealed class SpecAndDiskTests
         ReplicatedVolumeSpec spec = Given.Spec() with { Resync = new ResyncSpec { MaxBytesPerSecond = 5 } };
 
         Given.Plan(Given.Record(), Given.Primary() with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
-            .Actions.ShouldBe([new VolumeAction.LimitResync("node-a", 7)]);
+            .Actions.ShouldBe([new VolumeAction.ApplySettings("node-a", 7)]);
         Given.Plan(Given.Record(), Given.Primary() with { ResyncBytesPerSecond = 5 }, Given.Secondary(), spec).Actions.ShouldBeEmpty();
         Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), spec).Actions.ShouldBeEmpty();
         Given.Plan(Given.Record(), Given.Primary(stage: ReplicaState.FailingOver) with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
-            .Actions.ShouldNotContain(a => a is VolumeAction.LimitResync);
+            .Actions.ShouldNotContain(a => a is VolumeAction.ApplySettings);
     }
 
     [Fact]

@@ -5,17 +5,18 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 
-namespace Colo.Kubernetes.Crd;
+namespace Colo.Operator.Crd;
 
 /// <summary>
-/// A JSON tree as block YAML, in its own order. What could be read as anything but a string is written as a JSON string, which is YAML
-/// too; lines are never folded, so that a change of one field is a change of one line.
+/// Writes a JSON tree as block YAML and keeps its order. Ambiguous strings are quoted. Lines are never folded, so that a changed field
+/// changes one line.
 /// </summary>
 internal static partial class YamlText
 {
     private static readonly JsonSerializerOptions Quoting = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    private static readonly HashSet<string> Reserved = new(["true", "false", "null", "yes", "no", "on", "off", "y", "n"], StringComparer.OrdinalIgnoreCase);
+    private static readonly HashSet<string> Reserved =
+        new(["true", "false", "null", "yes", "no", "on", "off", "y", "n"], StringComparer.OrdinalIgnoreCase);
 
     public static string Write(JsonObject document, string comment)
     {
@@ -34,7 +35,7 @@ internal static partial class YamlText
         bool first = true;
         foreach ((string key, JsonNode? value) in map)
         {
-            // The first field of a list item stands behind its dash.
+            // The first field of a list item follows the dash on the same line.
             text.Append(first && text.Length >= 2 && text[^1] == ' ' && text[^2] == '-' ? "" : indent).Append(Scalar(key)).Append(':');
             first = false;
             WriteValue(text, value, indent);
@@ -72,12 +73,12 @@ internal static partial class YamlText
     }
 
     private static string Inline(JsonNode? value) =>
-        value is JsonValue scalar && scalar.GetValueKind() == JsonValueKind.String ? Scalar(scalar.GetValue<string>()) : value?.ToJsonString(Quoting) ?? "null";
+        value?.GetValueKind() == JsonValueKind.String ? Scalar(value.GetValue<string>()) : value?.ToJsonString(Quoting) ?? "null";
 
     private static string Scalar(string text) =>
         Plain().IsMatch(text) && !Reserved.Contains(text) ? text : JsonSerializer.Serialize(text, Quoting);
 
-    /// <summary>Begins with a letter or a path's dot, no sign that YAML knows, no space at an end, nothing that could be a number or a date.</summary>
-    [GeneratedRegex(@"^[.]?[A-Za-z]([-A-Za-z0-9_./;()' ,]*[-A-Za-z0-9_./;()'])?\z", RegexOptions.CultureInvariant | RegexOptions.ExplicitCapture, 1000)]
+    /// <summary>Matches text that needs no quotes, because YAML cannot read it as syntax, a number or a date.</summary>
+    [GeneratedRegex(@"^[.]?[A-Za-z]([-A-Za-z0-9_./;()' ,]*[-A-Za-z0-9_./;()'])?\z", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex Plain();
 }

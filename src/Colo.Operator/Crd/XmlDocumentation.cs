@@ -3,17 +3,18 @@ using System.Reflection;
 using System.Text;
 using System.Text.Json;
 using System.Xml.Linq;
+using Colo.Contracts;
 
-namespace Colo.Kubernetes.Crd;
+namespace Colo.Operator.Crd;
 
-/// <summary>The summaries of doc comments as plain text, from the XML file beside the assembly, as `kubectl explain` shows them.</summary>
+/// <summary>Reads the summaries of doc comments as plain text from the XML file beside the assembly.</summary>
 internal static class XmlDocumentation
 {
     private static readonly ConcurrentDictionary<Assembly, IReadOnlyDictionary<string, XElement>> Files = new();
 
     public static string? Of(Type type) => Find(type.Assembly, "T:" + Name(type));
 
-    /// <summary>A property without a comment is described by its type; an enum's values are described where they have comments.</summary>
+    /// <summary>Falls back to the comment of the property's type. Appends the comments of enum values.</summary>
     public static string? Of(PropertyInfo property)
     {
         Type type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
@@ -25,7 +26,7 @@ internal static class XmlDocumentation
         }
 
         StringBuilder text = new(own);
-        foreach (string value in SchemaBuilder.Choices(type))
+        foreach (string value in Choice.Names(type))
         {
             if (Find(type.Assembly, $"F:{Name(type)}.{value}") is { } meaning)
             {
@@ -39,11 +40,11 @@ internal static class XmlDocumentation
     private static string? Find(Assembly assembly, string member) =>
         Files.GetOrAdd(assembly, Load).TryGetValue(member, out XElement? summary) ? Text(summary) : null;
 
-    /// <exception cref="FileNotFoundException">the assembly was built, or shipped, without its documentation: a CRD without descriptions is not ours.</exception>
+    /// <exception cref="FileNotFoundException">The assembly was built or shipped without its XML file.</exception>
     private static Dictionary<string, XElement> Load(Assembly assembly)
     {
         string path = Path.Combine(AppContext.BaseDirectory, assembly.GetName().Name + ".xml");
-        return XDocument.Load(File.Exists(path) ? path : throw new FileNotFoundException($"{path} is missing: the descriptions of the CRD's fields", path))
+        return XDocument.Load(path)
             .Descendants("member")
             .Where(m => m.Element("summary") is not null)
             .ToDictionary(m => m.Attribute("name")!.Value, m => m.Element("summary")!, StringComparer.Ordinal);
@@ -66,7 +67,7 @@ internal static class XmlDocumentation
         return string.Join(' ', text.ToString().Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
     }
 
-    /// <summary>A property is named as JSON names it; types and enum values as they are.</summary>
+    /// <summary>Spells the name of a property as in JSON.</summary>
     private static string Reference(string cref)
     {
         string name = cref[(cref.LastIndexOf('.') + 1)..];

@@ -1,2 +1,0 @@
-resources:
-  - colo.dev_replicatedvolumes.yaml

@@ -1,0 +1,59 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+
+namespace Colo.Operator.Crd;
+
+/// <summary>Generates docs/api.md from the schema of the CRD.</summary>
+public static class FieldReference
+{
+    public static string ToMarkdown()
+    {
+        JsonObject schema = SchemaBuilder.Build();
+        IEnumerable<string> spec = Fields(schema["properties"]!["spec"]!, "")
+            .Select(f => $"| `{f.Path}` | {TypeOf(f.Schema)} | {DefaultOf(f.Path, f.Schema)} | {DescriptionOf(f.Schema)} |");
+        IEnumerable<string> status = Fields(schema["properties"]!["status"]!, "")
+            .Select(f => $"| `{f.Path}` | {TypeOf(f.Schema)} | {DescriptionOf(f.Schema)} |");
+        return $"""
+            <!-- {ReplicatedVolumeCrd.Header} -->
+
+            # {ReplicatedVolume.KindName} ({ReplicatedVolume.GroupVersion})
+
+            {schema["description"]} See [config/samples](../config/samples) for examples.
+
+            - A quantity is {ByteQuantity.Allowed}.
+            - A duration is {Duration.Allowed}. Write zero as `0s`.
+
+            ## spec
+
+            | field | type | default | description |
+            |---|---|---|---|
+            {string.Join('\n', spec)}
+
+            ## status
+
+            | field | type | description |
+            |---|---|---|
+            {string.Join('\n', status)}
+
+            """;
+    }
+
+    private static IEnumerable<(string Path, JsonNode Schema)> Fields(JsonNode parent, string prefix) =>
+        (parent["properties"]?.AsObject() ?? []).SelectMany(p =>
+            (p.Value!["items"] is { } item ? Fields(item, $"{prefix}{p.Key}[].") : Fields(p.Value, $"{prefix}{p.Key}."))
+            .Prepend((prefix + p.Key, p.Value)));
+
+    private static string TypeOf(JsonNode schema) =>
+        schema["enum"] is JsonArray values ? string.Join(", ", values.Select(value => $"`{value}`"))
+        : schema["x-kubernetes-int-or-string"] is not null ? "quantity"
+        : (string?)schema["pattern"] == Duration.Pattern ? "duration"
+        : (string?)schema["format"] == "date-time" ? "time"
+        : (string)schema["type"]!;
+
+    private static string DefaultOf(string path, JsonNode schema) =>
+        SpecField.All.Single(f => f.Path == path).IsRequired ? "required"
+        : schema["default"] is JsonValue value && value.ToString().Length > 0 ? $"`{value}`"
+        : "";
+
+    private static string DescriptionOf(JsonNode schema) => $"{schema["description"]}".Replace("|", "\\|", StringComparison.Ordinal);
+}

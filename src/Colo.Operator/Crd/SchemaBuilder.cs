@@ -1,0 +1,125 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+
+namespace Colo.Operator.Crd;
+
+/// <summary>Builds the OpenAPI schema of <see cref="ReplicatedVolume"/> from its properties, their attributes and their comments.</summary>
+/// <remarks>
+/// No field is <c>nullable</c>. The API server then drops a null before it validates, so CEL rules only need <c>has</c>.
+/// The status has no defaults and no limits, because a rejected status is worse than a strange one.
+/// </remarks>
+internal static class SchemaBuilder
+{
+    private const string Validations = "x-kubernetes-validations";
+
+    public static JsonObject Build()
+    {
+        JsonObject root = new JsonObject()
+            .With(("description", XmlDocumentation.Of(typeof(ReplicatedVolume))))
+            .WithType(typeof(ReplicatedVolume))
+            .With((Validations, VolumeRules.Changes.Select(r => Rule(r.Cel, r.Message, "spec." + r.Path))));
+
+        // A CRD may restrict only the name in the metadata.
+        JsonObject name = new() { ["type"] = "string", ["maxLength"] = 63, ["pattern"] = VolumeRules.NamePattern };
+        root["properties"]!["metadata"] = new JsonObject { ["type"] = "object", ["properties"] = new JsonObject { ["name"] = name } };
+        root["required"] = new JsonArray("spec");
+
+        foreach (SpecField field in SpecField.All)
+        {
+            AddLimitsAndDefault(root.At("spec." + field.Path), field);
+        }
+
+        root.At("spec").With((Validations, VolumeRules.All.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
+        root.At("spec.source").With(("maxProperties", 1));
+
+        // A CEL rule reads the size, so it needs a bound. Every quantity fits.
+        root.At("status.size").With(("maxLength", 32));
+        root.At("status.replicas").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("node")));
+        root.At("status.conditions").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("type")));
+        root.At("status.errors").With(("x-kubernetes-list-type", "atomic"));
+        root.At("status.conditions.status").With(("enum", new JsonArray("True", "False", "Unknown")));
+        return root;
+    }
+
+    /// <summary>Sets the keywords whose value is not null.</summary>
+    public static JsonObject With(this JsonObject schema, params IEnumerable<(string Name, object? Value)> keywords)
+    {
+        foreach ((string name, object? value) in keywords.Where(k => k.Value is not null))
+        {
+            schema[name] = JsonSerializer.SerializeToNode(value, VolumeDocument.JsonOptions);
+        }
+
+        return schema;
+    }
+
+    private static JsonObject WithType(this JsonObject schema, Type type) => type switch
+    {
+        _ when Nullable.GetUnderlyingType(type) is { } inner => schema.WithType(inner),
+        _ when type == typeof(string) || type == typeof(Duration) => schema.With(("type", "string")),
+        _ when type == typeof(bool) => schema.With(("type", "boolean")),
+        _ when type == typeof(int) => schema.With(("type", "integer"), ("format", "int32")),
+        _ when type == typeof(long) => schema.With(("type", "integer"), ("format", "int64")),
+        _ when type == typeof(double) => schema.With(("type", "number"), ("format", "double")),
+        _ when type == typeof(DateTimeOffset) => schema.With(("type", "string"), ("format", "date-time")),
+        _ when type == typeof(ByteQuantity) =>
+            schema.With(("anyOf", new[] { new { type = "integer" }, new { type = "string" } }), ("x-kubernetes-int-or-string", true)),
+        _ when type == typeof(IReadOnlyDictionary<string, string>) =>
+            schema.With(("type", "object"), ("additionalProperties", new { type = "string" })),
+        { IsGenericType: true } when type.GetGenericTypeDefinition() == typeof(IReadOnlyList<>) =>
+            schema.With(("type", "array"), ("items", new JsonObject().WithType(type.GenericTypeArguments[0]))),
+        { IsEnum: true } => schema.With(("type", "string"), ("enum", Choice.Names(type))),
+        { IsClass: true } => schema.WithProperties(type),
+        _ => throw new NotSupportedException($"add a schema for {type} to {nameof(SchemaBuilder)}"),
+    };
+
+    private static JsonObject WithProperties(this JsonObject schema, Type type)
+    {
+        JsonObject properties = [];
+        List<string> required = [];
+        foreach (PropertyInfo property in type.GetProperties().Where(p => p.CanWrite))
+        {
+            string name = JsonNamingPolicy.CamelCase.ConvertName(property.Name);
+            properties[name] = new JsonObject().With(("description", XmlDocumentation.Of(property))).WithType(property.PropertyType);
+            if (property.IsDefined(typeof(RequiredMemberAttribute)))
+            {
+                required.Add(name);
+            }
+        }
+
+        return schema.With(("type", "object"), ("required", required.Count > 0 ? required : null), ("properties", properties));
+    }
+
+    private static void AddLimitsAndDefault(JsonObject schema, SpecField field)
+    {
+        if (field.Type == typeof(ByteQuantity))
+        {
+            schema.With(("minimum", 0), ("maximum", ByteQuantity.MaxPlainBytes), ("maxLength", 32), ("pattern", ByteQuantity.Pattern));
+        }
+        else if (field.Type == typeof(Duration))
+        {
+            schema.With(("maxLength", 64), ("pattern", Duration.Pattern));
+        }
+
+        schema.With(field.Limits.SelectMany(limit => limit.Keywords));
+
+        // The default of a section is {}. The API server then fills in the defaults of its fields.
+        schema.With(("default", field.IsSection ? new JsonObject() : field.Default));
+
+        // `kubectl explain` shows no rules, so the description repeats them.
+        if ((string?)schema["description"] is { } description)
+        {
+            IEnumerable<string> rules = VolumeRules.All.Where(r => r.Path == field.Path).Select(r => r.Message)
+                .Concat(VolumeRules.Changes.Where(r => r.Path == field.Path).Select(r => r.Message));
+            schema["description"] = description + string.Concat(rules.Select((rule, i) => $" {(i == 0 ? "This field" : "It")} {rule}."));
+        }
+    }
+
+    private static JsonObject Rule(string cel, string message, string path) =>
+        new() { ["rule"] = cel, ["message"] = message, ["fieldPath"] = "." + path };
+
+    private static JsonObject At(this JsonObject root, string path) => path.Split('.').Aggregate(root, (schema, name) =>
+        (schema["items"] ?? schema)["properties"]?[name]?.AsObject() ?? throw new InvalidOperationException($"there is no field {path}"));
+}
