@@ -80,22 +80,26 @@ internal static class FileLocks
     {
         try
         {
-            foreach (string info in Directory.EnumerateFiles(Path.Combine(process, "fdinfo")))
-            {
-                foreach (string line in File.ReadLines(info))
-                {
-                    if (line.StartsWith("lock:", StringComparison.Ordinal) && line.Contains(file, StringComparison.Ordinal))
-                    {
-                        return true;
-                    }
-                }
-            }
+            return Directory.EnumerateFiles(Path.Combine(process, "fdinfo")).Any(info => ListsLock(info, file));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // The process has exited or belongs to another user.
+            return false;
         }
+    }
 
-        return false;
+    private static bool ListsLock(string fdinfo, string file)
+    {
+        try
+        {
+            return File.ReadLines(fdinfo)
+                .Any(line => line.StartsWith("lock:", StringComparison.Ordinal) && line.Contains(file, StringComparison.Ordinal));
+        }
+        catch (IOException)
+        {
+            // This descriptor was just closed. Another one may hold the lock.
+            return false;
+        }
     }
 }

@@ -49,6 +49,26 @@ public sealed class OpenAndLockTests
     }
 
     [Fact]
+    public async Task The_holder_is_found_while_it_closes_other_files()
+    {
+        using TempDirectory directory = new();
+        string path = directory.File("disk");
+
+        // These get lower descriptor numbers than the disk, so the search for the holder reads them first.
+        IDisposable[] others = [.. Enumerable.Range(0, 200).Select(_ => File.OpenHandle("/dev/zero"))];
+        await using RawFile holder = RawFile.Create(path, 4096);
+        Task<FileOpenException> second = FileThread.RunAsync(() => Should.Throw<FileOpenException>(() => RawFile.Open(path)));
+        while (!second.IsCompleted)
+        {
+            Array.ForEach(others, other => other.Dispose());
+            others = [.. others.Select(_ => File.OpenHandle("/dev/zero"))];
+        }
+
+        Array.ForEach(others, other => other.Dispose());
+        (await second).HolderPid.ShouldBe(Environment.ProcessId);
+    }
+
+    [Fact]
     public async Task Readers_share_the_lock_and_exclude_writers()
     {
         using TempDirectory directory = new();
