@@ -154,6 +154,12 @@ public sealed class ReplicaLineage
             MarkExtents(leftover);
         }
 
+        if (IsTracking && record.Life != life)
+        {
+            // These were not flushed when the secondary was lost. The secondary may still have what this disk has now lost.
+            MarkExtents(record.AtRisk);
+        }
+
         if (term.Value > next.Term)
         {
             GenerationId former = next.Base.IsNone ? next.Current : next.Base;
@@ -284,7 +290,7 @@ public sealed class ReplicaLineage
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
     internal long CurrentAttachment => map.Attachment;
 
-    /// <summary>Clears the bits of grains that are durable on the secondary.</summary>
+    /// <summary>Clears the bits of grains that are durable on both disks.</summary>
     internal void Copied(long attachment, IEnumerable<BlockRange> ranges) => map.Clear(attachment, ranges);
 
     /// <summary>

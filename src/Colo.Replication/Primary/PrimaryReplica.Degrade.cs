@@ -85,7 +85,8 @@ public sealed partial class PrimaryReplica
     /// <param name="from">The wait ends in any other state.</param>
     private async Task WaitForTakeoverAsync(ServeState from)
     {
-        if (lineage is not { Record.MayMissWrites: true } || records.Current is not { SecondaryState: SecondaryState.InSync })
+        bool mayMissWrites = lineage is { Record.MayMissWrites: true } || options.HasFailedFlush();
+        if (!mayMissWrites || records.Current is not { SecondaryState: SecondaryState.InSync })
         {
             return;
         }

@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -15,6 +16,12 @@ public sealed partial class PrimaryReplica
 
     private readonly RequestGate repairWrites = new();
     private int isRepairing;
+
+    /// <summary>
+    /// The local disk has failed a flush, and the secondary is in sync. No repair helps until the disk is reopened. So the guest reads
+    /// everything from the secondary, which stays InSync for the failover.
+    /// </summary>
+    private bool OnlySecondaryIsComplete => options.HasFailedFlush() && records.Current is { SecondaryState: SecondaryState.InSync };
 
     /// <summary>
     /// The local disk failed a write, so only the secondary holds this range. It is read from there until it has been written back here.

@@ -19,7 +19,8 @@ public sealed partial class PrimaryReplica
 
         if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
             || outOfSync.LocalFailed is not null
-            || outOfSync.InDoubt is not null)
+            || outOfSync.InDoubt is not null
+            || OnlySecondaryIsComplete)
         {
             return ReadSlowAsync(guest, offsetBytes, destination);
         }
@@ -183,6 +184,19 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
+            if (OnlySecondaryIsComplete)
+            {
+                IReplicationLink? link = state == ServeState.Replicating ? quorum.Remote : null;
+                BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
+                if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
+                {
+                    return read;
+                }
+
+                await guest.WaitAsync(changed);
+                continue;
+            }
+
             if (state == ServeState.Replicating
                 && outOfSync.LocalFailed is { } bitmap
                 && bitmap.IsAnySet(range)
@@ -243,7 +257,7 @@ public sealed partial class PrimaryReplica
                     continue;
             }
 
-            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is null)
+            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is null && !OnlySecondaryIsComplete)
             {
                 return await local.GetExtentsAsync(range, extents, maxExtents);
             }

@@ -152,7 +152,7 @@ public sealed partial class PrimaryReplica
         if (flushed != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, flushed, $"the final flush of the resync failed: {flushed}");
-            Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
+            Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating], allowTakeover: true);
             return false;
         }
 

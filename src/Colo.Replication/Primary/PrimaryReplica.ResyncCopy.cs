@@ -162,7 +162,7 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        /// <summary>Clears the bits of copied chunks in batches, after a flush of the secondary that started after their copy.</summary>
+        /// <summary>Clears the bits of copied chunks in batches, after a flush of both disks that started after their copy.</summary>
         private async ValueTask SettleAsync(BlockRange chunk)
         {
             if (lineage is null)
@@ -184,14 +184,15 @@ public sealed partial class PrimaryReplica
             }
 
             BlockStatus flushed = await attachment.Link.FlushAsync();
-            if (flushed == BlockStatus.Ok)
-            {
-                lineage.Copied(attachment.Number, batch);
-            }
-            else
+            if (flushed != BlockStatus.Ok)
             {
                 HasFailedFlush = true;
                 Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
+            }
+            else if (await local.FlushAsync() == BlockStatus.Ok)
+            {
+                // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
+                lineage.Copied(attachment.Number, batch);
             }
         }
 

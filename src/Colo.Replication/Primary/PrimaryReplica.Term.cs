@@ -26,9 +26,10 @@ public sealed partial class PrimaryReplica
     /// <summary>Completes when another node has become primary.</summary>
     internal Task Fenced => fenced.Task;
 
-    private async Task BeginTermAsync()
+    /// <param name="isReopened">This replica has been the primary of this term before.</param>
+    private async Task BeginTermAsync(bool isReopened)
     {
-        if (await ConfirmTermUntilStoredAsync())
+        if (await ConfirmTermUntilStoredAsync(isReopened))
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
             await WaitForTakeoverAsync(ServeState.Waiting);
@@ -40,13 +41,13 @@ public sealed partial class PrimaryReplica
     /// <summary>
     /// Retries until the lineage can be written, so that a brief failure of the state directory does not block the guest forever.
     /// </summary>
-    private async Task<bool> ConfirmTermUntilStoredAsync()
+    private async Task<bool> ConfirmTermUntilStoredAsync(bool isReopened)
     {
         while (true)
         {
             try
             {
-                return await ConfirmTermAsync(tasks.Closing);
+                return await ConfirmTermAsync(isReopened, tasks.Closing);
             }
             catch (IOException e)
             {
@@ -61,9 +62,14 @@ public sealed partial class PrimaryReplica
     /// Confirms the term with the arbiter. Returns true if the primary must wait for a secondary that is recorded as InSync.
     /// </summary>
     /// <remarks>Otherwise Stale is recorded before the first request, even a read. Until then the other copy may take over.</remarks>
-    private async Task<bool> ConfirmTermAsync(CancellationToken token)
+    private async Task<bool> ConfirmTermAsync(bool isReopened, CancellationToken token)
     {
         RecordOutcome outcome = await records.ConfirmAsync(token);
+        if (outcome == RecordOutcome.Recorded && isReopened)
+        {
+            outcome = await records.FenceFormerUpdatesAsync(token);
+        }
+
         if (outcome == RecordOutcome.Recorded && !options.WaitForSecondary)
         {
             outcome = await records.SetStaleAsync(() => true, token);

@@ -295,6 +295,13 @@ public sealed partial class PrimaryReplica
             throw Failed($"reading {block} of the primary disk", read);
         }
 
+        // Linux returns older content after a failed writeback, and reports that only to a flush. The secondary has the right data then.
+        BlockStatus flushed = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
+        if (flushed != BlockStatus.Ok)
+        {
+            throw Failed("flushing the primary disk", flushed);
+        }
+
         string what = $"copying {block} to {run.Secondary.Link.PeerNode}";
         BlockStatus sent = await SendAsync(run, block, buffer, what);
         if (sent == BlockStatus.Ok)

@@ -134,9 +134,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     {
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(options.Term);
+        bool isReopened = lineage?.Record.Term == options.Term.Value;
         await (lineage?.BeginTermAsync(options.Term) ?? ValueTask.CompletedTask);
         PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
-        replica.Begin();
+        replica.Begin(isReopened);
         return replica;
     }
 
@@ -159,6 +160,11 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
             throw Refused(
                 $"the primary's disk failed, and only the secondary has the content of {failed.SetBytes} bytes. "
                 + "It is copied back as soon as the disk accepts writes. If that does not happen, switch over to the secondary");
+        }
+
+        if (serve.State == ServeState.Replicating && OnlySecondaryIsComplete)
+        {
+            throw Refused("the primary's disk failed a flush, so only the secondary has every write. Fail over to the secondary");
         }
 
         if (serve.State is ServeState.Replicating or ServeState.Waiting && lineage is { Record.MayMissWrites: true })
@@ -221,10 +227,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         await tasks.EndAsync();
     }
 
-    private void Begin()
+    private void Begin(bool isReopened)
     {
         peerTimeoutTimer = time.CreateTimer(_ => CheckPeerTimeout(), null, options.ForwardTimeout / 4, options.ForwardTimeout / 4);
-        tasks.Own(Task.Run(BeginTermAsync));
+        tasks.Own(Task.Run(() => BeginTermAsync(isReopened)));
         tasks.Own(WatchRecordAsync(tasks.Closing));
         if (lineage is not null)
         {

@@ -23,6 +23,9 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The user has accepted this copy, so it serves although it never had the generation that the record names.</summary>
     public bool AcceptsOlderCopy { get; init; }
 
+    /// <summary>True once any flush of the local disk has failed. The disk may then return older content without an error.</summary>
+    public Func<bool> HasFailedFlush { get; init; } = () => false;
+
     /// <summary>The primary degrades if a forward takes longer. The timeout never decides who may write.</summary>
     public TimeSpan ForwardTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
@@ -48,6 +51,6 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The unit that a resync copies, and locks against guest writes.</summary>
     public int ResyncChunkBytes { get; init; } = DefaultResyncChunkBytes;
 
-    /// <summary>A resync flushes the secondary and saves its progress after this many bytes.</summary>
+    /// <summary>A resync flushes both disks and saves its progress after this many bytes.</summary>
     public long ResyncSettleBytes { get; init; } = DefaultResyncSettleBytes;
 }

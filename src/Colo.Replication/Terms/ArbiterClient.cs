@@ -90,14 +90,27 @@ internal sealed class ArbiterClient(
         }
     }
 
-    /// <summary>Reads the record once. No answer counts as Recorded.</summary>
+    /// <summary>
+    /// Raises the revision and changes nothing else. An update that a former process of this primary has sent may still be on its way. It
+    /// then fails its compare-and-swap.
+    /// </summary>
+    public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) =>
+        ChangeAsync(null, record => record.Secondary.Length > 0, record => record, token);
+
+    /// <summary>Reads the record once, and reverts an InSync that this primary did not write. No answer counts as Recorded.</summary>
     public async Task<RecordOutcome> PollAsync(CancellationToken token)
     {
         await mutex.WaitAsync(token);
         try
         {
-            if (await ReadAsync(token) is not { } record || record.Term < options.Term.Value || IsOurs(record))
+            if (await ReadAsync(token) is not { } record || record.Term < options.Term.Value)
             {
+                return RecordOutcome.Recorded;
+            }
+
+            if (IsOurs(record))
+            {
+                await RevertFalseInSyncAsync(record, token);
                 return RecordOutcome.Recorded;
             }
 
@@ -134,6 +147,19 @@ internal sealed class ArbiterClient(
         record => uncertain || record.SecondaryState != SecondaryState.InSync || record.Content != content,
         record => record with { SecondaryState = SecondaryState.InSync, Content = content },
         token);
+
+    /// <summary>An edited record must not make an outdated copy promotable. If the update fails, the next poll retries it.</summary>
+    private async Task RevertFalseInSyncAsync(VolumeRecord stored, CancellationToken token)
+    {
+        if (!uncertain
+            && stored.SecondaryState == SecondaryState.InSync
+            && current is { SecondaryState: not SecondaryState.InSync and var actual }
+            && await UpdateAsync(stored, stored with { SecondaryState = actual }, token)
+                is { Outcome: ArbiterOutcome.Updated, Record: { } corrected })
+        {
+            Remember(corrected);
+        }
+    }
 
     private static VolumeRecord MakeStale(VolumeRecord record) =>
         record.Secondary.Length == 0 ? record : record with { SecondaryState = SecondaryState.Stale };

@@ -72,6 +72,40 @@ public class FailedFlushTests
             "b reports its pool as failing");
     }
 
+    [Fact]
+    public async Task A_verify_that_meets_a_lost_write_keeps_the_good_copy_and_the_guest_reads_from_that()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("lost");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+
+        // After a failed writeback, reads return the older content, and only the next flush reports an error.
+        (await Tool.RunAsync("dd", "if=/dev/zero", $"of={pair.A.DiskPath(uid)}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
+        await pair.DiskOfA!.FailFileFlushesAsync();
+        await pair.A.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1), Id = "first" });
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Verify.State != VerifyState.Running, "the verify ends");
+
+        await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x11, "0", "64k");
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+    }
+
+    [Fact]
+    public async Task A_primary_whose_flush_failed_leaves_a_restarted_secondary_in_sync()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
+        string uid = await pair.CreateAsync("kept");
+        Func<Task> heal = await pair.DiskOfA!.FailFlushesAsync();
+        await Guest.IoAsync(pair.A.GuestUri(uid), "write -P 34 0 64k", "flush");
+        await heal();
+
+        await pair.B.KillAsync();
+        await Eventually.TrueAsync(async () => !(await pair.A.StatusAsync(uid)).Connected, "a notices the loss");
+        await pair.B.StartAsync();
+
+        (await pair.A.StatusAsync(uid)).Suspended.ShouldBeTrue();
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
     private static async Task StartAndAttachAsync(AgentPair pair, string uid, bool wait)
     {
         await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });

@@ -97,6 +97,7 @@ public sealed class PrimaryRole
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = waitForSecondary,
                 AcceptsOlderCopy = metadata.Current.IsVouchedFor,
+                HasFailedFlush = () => storage.FlushFailure != BlockStatus.Ok,
                 ArbiterRetryLast = limits.RetryInterval,
                 ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond,
                 ResyncChunkBytes = limits.ResyncChunkBytes,

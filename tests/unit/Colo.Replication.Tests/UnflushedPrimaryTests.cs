@@ -1,0 +1,68 @@
+using Colo.Contracts;
+using Colo.Replication.Tests.Kit;
+using Colo.Testing;
+
+namespace Colo.Replication.Tests;
+
+/// <summary>The primary loses power, and with it unflushed data that the secondary has. The next resync must still make both equal.</summary>
+public sealed class UnflushedPrimaryTests
+{
+    [Fact]
+    public async Task Blocks_that_a_resync_copied_from_the_page_cache_are_equal_after_a_power_loss()
+    {
+        const long Written = 44 << 20;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await LoseSecondaryAsync(pair);
+        for (long offset = 0; offset < Written; offset += 1 << 20)
+        {
+            await pair.A.Primary.WriteAsync(offset, 1 << 20, 0x41);
+        }
+
+        await EmptyActivityLogAsync(pair);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Gate = (op, offset) =>
+            op == "write" && offset >= 40 << 20 ? Task.Delay(Timeout.InfiniteTimeSpan) : Task.CompletedTask);
+        await Eventually.TrueAsync(() => pair.A.Lineage.DirtyBytes < Written, "the resync has saved its progress");
+        await LoseSecondaryAsync(pair);
+
+        await CutPowerAndResyncAsync(pair);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task Blocks_that_were_unflushed_when_the_secondary_left_are_equal_after_a_power_loss()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
+        await LoseSecondaryAsync(pair);
+        await EmptyActivityLogAsync(pair);
+
+        await CutPowerAndResyncAsync(pair);
+
+        pair.ShouldBeEqual();
+    }
+
+    private static async Task LoseSecondaryAsync(LineagePair pair)
+    {
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.KillAsync(pair.B);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+        await pair.OpenSecondaryAsync(pair.B);
+    }
+
+    /// <summary>A restart of the process empties the log without a flush of the disk, as 20 idle seconds do.</summary>
+    private static async Task EmptyActivityLogAsync(LineagePair pair)
+    {
+        await pair.KillAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+    }
+
+    private static async Task CutPowerAndResyncAsync(LineagePair pair)
+    {
+        await pair.KillAsync(pair.A, withMachine: true);
+        pair.A.Device.LoseUnflushed(new Random(1));
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.SyncAsync(pair.A, pair.B);
+    }
+}
