@@ -124,7 +124,7 @@ public sealed partial class Replica
 
     private VolumeFaultException NotServing() => new(
         VolumeFaultKind.Precondition,
-        fault is not null ? $"volume {uid} is out of role: {fault}"
+        fault is not null ? $"volume {uid} is out of service: {fault}"
         : secondary is not null ? $"volume {uid} is a secondary here: this call is for its primary"
         : $"volume {uid} is not open");
 

@@ -3,6 +3,8 @@ namespace Colo.Replication;
 /// <summary>A checkpoint replaces the checkpoint buffers with empty ones and so begins the next epoch.</summary>
 public sealed partial class SecondaryReplica
 {
+    private readonly SemaphoreSlim dropping = new(1);
+
     /// <summary>The open epoch; 0 before the first start.</summary>
     public long Epoch => buffers?.Pair.Epoch ?? 0;
 
@@ -134,30 +136,39 @@ public sealed partial class SecondaryReplica
     }
 
     /// <summary>
-    /// Drops the last checkpoint if the buffer or its medium is full, and requests a new one. The secondary stays attached.
+    /// Drops the last checkpoint, or the content from before a resync, and records that before anything more is overwritten. The caller is
+    /// inside the gate, which excludes every other change of the epoch record.
     /// </summary>
     private async ValueTask<bool> TryDropCheckpointAsync()
     {
-        await calls.WaitAsync(CancellationToken.None);
+        await dropping.WaitAsync(CancellationToken.None);
         try
         {
-            if (!HoldsCheckpoint || State != ReplicationState.Running)
+            if (!HoldsCheckpoint)
             {
                 return true;
             }
 
-            if (!await rotation.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Viewless)))
+            if (!await rotation.TryCommitAsync(new EpochRecord(Epoch, isResyncTarget ? EpochPhase.Filling : EpochPhase.Viewless)))
             {
                 return false;
             }
 
             HoldsCheckpoint = false;
-            observer.CheckpointWanted(CheckpointReason.BufferFull);
+            if (isResyncTarget)
+            {
+                ranOutOfSpace = true;
+            }
+            else
+            {
+                observer.CheckpointWanted(CheckpointReason.BufferFull);
+            }
+
             return true;
         }
         finally
         {
-            calls.Release();
+            dropping.Release();
         }
     }
 }

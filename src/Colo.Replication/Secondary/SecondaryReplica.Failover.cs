@@ -69,6 +69,8 @@ public sealed partial class SecondaryReplica
             return;
         }
 
+        // Drain first, because a write in flight may still drop the checkpoint.
+        await gate.DrainAsync();
         if (PromotionRefusal(commits) is { } refusal)
         {
             throw new ReplicationException(ReplicationFault.WrongState, refusal);
@@ -79,7 +81,6 @@ public sealed partial class SecondaryReplica
             await SwapForCheckpointAsync();
         }
 
-        await gate.DrainAsync();
         endedUnder = term;
         if (commits)
         {

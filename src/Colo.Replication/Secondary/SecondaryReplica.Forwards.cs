@@ -48,9 +48,7 @@ public sealed partial class SecondaryReplica
             return FinishWriteAsync(write, range);
         }
 
-        gate.Exit();
-        BlockStatus status = write.Result;
-        return new(status == BlockStatus.Ok ? status : WriteFailed(range, status));
+        return new(FinishWrite(write.Result, range));
     }
 
     internal ValueTask<BlockStatus> WriteZeroesAsync(ReplicationTarget target, BlockRange range, RequestFlags flags)
@@ -86,83 +84,84 @@ public sealed partial class SecondaryReplica
     private async ValueTask<BlockStatus> WriteSlowAsync(
         ReplicationTarget target, bool entered, bool zeroes, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        while (true)
+        if (!entered)
         {
-            if (!entered)
-            {
-                await gate.EnterAsync();
-            }
-
-            if (!Accepts(target))
-            {
-                gate.Exit();
-                return BlockStatus.Shutdown;
-            }
-
-            if (awaitsAnnouncement && !await TryForgetLineageAsync())
-            {
-                gate.Exit();
-                return ForwardFailed(
-                    ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store the metadata before a write at {range}");
-            }
-
-            CheckpointBuffers current = buffers!;
-            BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(current, range) : BlockStatus.Ok;
-            if (copied == BlockStatus.Ok)
-            {
-                return await FinishWriteAsync(
-                    zeroes ? ZeroFallback.WriteZeroesAsync(disk, range, flags) : disk.WriteAsync(range.Offset, source, flags),
-                    range);
-            }
-
-            gate.Exit();
-            if (isResyncTarget)
-            {
-                // The resync matters more than the older content. If a sector was unreadable, this write repairs it.
-                if (await TryDropOlderContentAsync())
-                {
-                    entered = false;
-                    continue;
-                }
-
-                return ForwardFailed(
-                    ReplicationError.Backup, BlockStatus.NoSpace, $"no space for {range}, and the older content cannot be dropped");
-            }
-
-            if (copied is not (BlockStatus.NoSpace or BlockStatus.Overflow))
-            {
-                // CopyBeforeWrite has reported the error.
-                Interlocked.CompareExchange(ref forwardFailure, errors.First, null);
-                return copied;
-            }
-
-            // This write cannot wait for a checkpoint to free space, because the checkpoint waits for this write.
-            if ((copied == BlockStatus.Overflow && DetachesWhenFull) || !await TryDropCheckpointAsync())
-            {
-                return ForwardFailed(
-                    ReplicationError.Backup,
-                    BlockStatus.NoSpace,
-                    $"the buffer is full ({current.AllocatedBytes} bytes): no space for {range}");
-            }
-
-            entered = false;
+            await gate.EnterAsync();
         }
+
+        BlockStatus prepared = await PrepareWriteAsync(target, range);
+        if (prepared != BlockStatus.Ok)
+        {
+            gate.Exit();
+            return prepared;
+        }
+
+        return await FinishWriteAsync(
+            zeroes ? ZeroFallback.WriteZeroesAsync(disk, range, flags) : disk.WriteAsync(range.Offset, source, flags), range);
+    }
+
+    /// <summary>Saves the old content. The write stays inside the gate meanwhile, so that no checkpoint can overtake it.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<BlockStatus> PrepareWriteAsync(ReplicationTarget target, BlockRange range)
+    {
+        if (!Accepts(target))
+        {
+            return BlockStatus.Shutdown;
+        }
+
+        if (awaitsAnnouncement && !await TryForgetLineageAsync())
+        {
+            return ForwardFailed(
+                ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store the metadata before a write at {range}");
+        }
+
+        BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range) : BlockStatus.Ok;
+        if (copied == BlockStatus.Ok)
+        {
+            return copied;
+        }
+
+        if (!Accepts(target))
+        {
+            // A failover has begun meanwhile, and may need the buffers.
+            return BlockStatus.Shutdown;
+        }
+
+        if (!isResyncTarget && copied is not (BlockStatus.NoSpace or BlockStatus.Overflow))
+        {
+            // CopyBeforeWrite has reported the error.
+            Interlocked.CompareExchange(ref forwardFailure, errors.First, null);
+            return copied;
+        }
+
+        // A resync matters more than the older content, and its write repairs an unreadable sector. No write can wait for a checkpoint
+        // to free space, because the checkpoint waits for the write.
+        bool mayDrop = isResyncTarget || copied != BlockStatus.Overflow || !DetachesWhenFull;
+        return mayDrop && await TryDropCheckpointAsync()
+            ? BlockStatus.Ok
+            : ForwardFailed(
+                ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({BufferedBytes} bytes): no space for {range}");
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> FinishWriteAsync(ValueTask<BlockStatus> write, BlockRange range)
+    private async ValueTask<BlockStatus> FinishWriteAsync(ValueTask<BlockStatus> write, BlockRange range) =>
+        FinishWrite(await write, range);
+
+    /// <summary>Records a failure before it leaves the gate. Otherwise a waiting checkpoint could succeed without this write.</summary>
+    private BlockStatus FinishWrite(BlockStatus status, BlockRange range)
     {
-        BlockStatus status = await write;
+        if (status != BlockStatus.Ok)
+        {
+            ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");
+        }
+
         gate.Exit();
-        return status == BlockStatus.Ok ? status : WriteFailed(range, status);
+        return status;
     }
 
     private bool Accepts(ReplicationTarget target) => serving == Serving.Replicating && terms.IsCurrent(target.Term) && !target.IsClosed;
 
     private bool NeedsCopy(BlockRange range) => HoldsCheckpoint && !buffers!.Copied.IsAllSet(range);
-
-    private BlockStatus WriteFailed(BlockRange range, BlockStatus status) =>
-        ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");
 
     private BlockStatus ForwardFailed(ReplicationError number, BlockStatus status, string message)
     {

@@ -89,26 +89,6 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>
-    /// Drops the content from before the resync if it cannot be saved. That is recorded before anything more is overwritten.
-    /// </summary>
-    private async ValueTask<bool> TryDropOlderContentAsync()
-    {
-        await calls.WaitAsync(CancellationToken.None);
-        try
-        {
-            bool isDue = HoldsOlder && State == ReplicationState.Running;
-            bool isDone = !isDue || await rotation.TryCommitAsync(new EpochRecord(Epoch, EpochPhase.Filling));
-            HoldsCheckpoint &= !(isDue && isDone);
-            ranOutOfSpace |= isDue && isDone;
-            return isDone;
-        }
-        finally
-        {
-            calls.Release();
-        }
-    }
-
     /// <summary>Flushes the disk and adopts the target generation, if a resync was running.</summary>
     private async ValueTask CompleteResyncAsync()
     {

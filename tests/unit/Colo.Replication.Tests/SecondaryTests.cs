@@ -242,6 +242,24 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task A_checkpoint_does_not_overtake_a_write_that_finds_the_buffer_full()
+    {
+        await using Pair pair = await RunningAsync(fill: 0x01);
+        TaskCompletionSource saving = new();
+        pair.Epochs.Hidden.Gate = (_, _) => saving.Task;
+        pair.Epochs.Hidden.Fault = (op, _) => op is "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        ReplicationTarget target = pair.Secondary.OpenTarget(One);
+
+        Task write = target.WriteAsync(0, 4096, 0x22);
+        Task<BlockStatus> checkpoint = target.CheckpointAsync().AsTask();
+        saving.SetResult();
+
+        await write;
+        (await checkpoint).ShouldBe(BlockStatus.Ok);
+        await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x22);
+    }
+
+    [Fact]
     public async Task A_call_or_forward_of_a_lower_term_is_refused_and_a_higher_one_is_stored_first()
     {
         await using Pair pair = await RunningAsync(fill: 0x01);
