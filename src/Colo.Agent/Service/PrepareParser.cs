@@ -6,19 +6,19 @@ using Colo.Replication;
 
 namespace Colo.Agent.Service;
 
-/// <summary>Turns requests into values that the volumes trust; every refusal names the field and what it allows.</summary>
+/// <summary>Validates gRPC requests. Every error names the field and its allowed values.</summary>
 public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
 {
     private const int BlockBytes = 4096;
     private const int MaxNameLength = 253;
 
-    /// <summary>host:port with the longest name of a host, or the path of a unix socket: far above either.</summary>
+    /// <summary>Well above the longest host:port and the longest path of a unix socket.</summary>
     private const int MaxAddressLength = 512;
 
     /// <summary>PATH_MAX.</summary>
     private const int MaxPathLength = 4096;
 
-    /// <summary>Largest size a qcow2 buffer and a bitmap of 4 KiB grains are meant for.</summary>
+    /// <summary>The largest disk that the qcow2 buffers and the bitmap are designed for.</summary>
     private const long MaxSizeBytes = 64L << 40;
     private const long MinBufferBytes = 1L << 20;
     private const long DefaultBufferBytes = 2L << 30;
@@ -36,7 +36,7 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             request.SizeBytes);
         bool kubernetes = request.Arbiter?.Kubernetes ?? false;
         Require(!kubernetes || cluster.IsEnabled, "arbiter.kubernetes", "false: this agent was started without --kubernetes", true);
-        Require(kubernetes || !cluster.IsEnabled, "arbiter.kubernetes", "true: an agent on a cluster takes no record from a file", false);
+        Require(kubernetes || !cluster.IsEnabled, "arbiter.kubernetes", "true: an agent in a cluster does not use record files", false);
         string arbiter = kubernetes ? "" : request.Arbiter?.Directory is { Length: > 0 } given ? given : options.ArbiterDirectory;
         Require(
             kubernetes || (Path.IsPathFullyQualified(arbiter) && arbiter.Length <= MaxPathLength),
@@ -173,7 +173,7 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
     {
         if (!condition)
         {
-            throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, $"{field}: allowed is {allowed}; given: {given}");
+            throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, $"{field}: expected {allowed}, got {given}");
         }
     }
 }

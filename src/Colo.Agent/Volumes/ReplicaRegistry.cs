@@ -227,7 +227,7 @@ public sealed class ReplicaRegistry(
         return !listings.TryGetValue(wanted, out Task<string[]>? listing)
             ? throw new VolumeFaultException(
                 VolumeFaultKind.InvalidArgument,
-                $"pool: allowed is {string.Join(", ", options.Pools.Keys.Order(StringComparer.Ordinal))}; given: {wanted}")
+                $"pool: expected {string.Join(", ", options.Pools.Keys.Order(StringComparer.Ordinal))}, got {wanted}")
             : !listing.IsCompletedSuccessfully
                 ? throw new VolumeFaultException(
                     VolumeFaultKind.Unavailable, $"pool {wanted} of node {options.NodeName} could not be read since its agent started")

@@ -3,7 +3,7 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Replication;
 
-/// <summary>The words of the replicas in the words of the gRPC contract, and back; nothing else knows both spellings.</summary>
+/// <summary>Maps the replication types to gRPC messages.</summary>
 internal static class ProtoMapping
 {
     public static ReplicaError? ToProto(LatchedError? error) => error is null
@@ -29,7 +29,7 @@ internal static class ProtoMapping
                 Obstacle = progress.Failure ?? "",
             };
 
-    /// <summary>Without a progress, the message says that this agent can verify.</summary>
+    /// <summary>Returns an empty report if no verify has run, which shows that this agent supports verify.</summary>
     public static VerifyReport ToProto(VerifyProgress? progress, long bytesPerSecond)
     {
         if (progress is null)
@@ -73,7 +73,6 @@ internal static class ProtoMapping
         }
     }
 
-    /// <summary>A refusal of the replication room in the agent's words.</summary>
     public static VolumeFaultException ToFault(ReplicationException e) => new(
         e.Fault switch
         {

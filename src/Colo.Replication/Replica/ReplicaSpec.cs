@@ -3,10 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// What a replica is to be, parsed from Prepare and kept in the state file: once one of these exists it can be trusted. Its role and
-/// term are those of the last Prepare or promotion.
-/// </summary>
+/// <summary>The validated arguments of Prepare, stored in the state file. A promotion also changes the role and the term.</summary>
 public sealed record ReplicaSpec(
     string Uid,
     long Term,
@@ -37,7 +34,7 @@ public sealed record ReplicaSpec(
         Resync = new() { MaxBytesPerSecond = ResyncBytesPerSecond },
     };
 
-    /// <summary>The part of a status that does not change by itself.</summary>
+    /// <summary>Sets the fields of the status that come from the spec.</summary>
     public void Fill(VolumeStatus status)
     {
         status.Name = Name;
@@ -62,7 +59,7 @@ public sealed record ReplicaSpec(
 
 public sealed record ReplicaBuffer(BufferMedium Medium, long LimitBytes, BufferFullPolicy OnFull);
 
-/// <param name="Node">As the arbiter's record spells it; empty for a peer that is no agent.</param>
+/// <param name="Node">The node's name in the record. Empty if the peer is not an agent.</param>
 /// <param name="ReplicationAddress">host:port or unix:/path.</param>
 /// <param name="ExportName">Empty: uid@term.</param>
 /// <param name="QmpAddress">Empty: the peer is an agent.</param>

@@ -56,7 +56,7 @@ public class OptionsTests
     [InlineData("--tls-certificate-file: no file at '/nowhere/tls.crt'", "--tls-directory=/nowhere")]
     [InlineData("--kubernetes: auto, true or false, not 'maybe'", "--kubernetes=maybe")]
     [InlineData("--kubeconfig: no file at '/nowhere'", "--kubeconfig=/nowhere")]
-    [InlineData("--advertise-ip (or POD_IP): an IP address, not 'node-a'", "--advertise-ip=node-a")]
+    [InlineData("--advertise-ip (or POD_IP): expected an IP address, not 'node-a'", "--advertise-ip=node-a")]
     [InlineData("--grpc-advertise: expected host:port, not 'node-a'", "--grpc-advertise=node-a")]
     [InlineData("--guest-tls: auto, required or none, not 'maybe'", "--guest-tls=maybe")]
     [InlineData("--guest-tls: required needs --tls-directory", "--guest-tls=required")]

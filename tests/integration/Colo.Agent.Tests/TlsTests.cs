@@ -127,7 +127,7 @@ public sealed class TlsTests : IDisposable
         (await a.ScrapeAsync()).ShouldContain("""colo_tls_refused_total{node="a",where="to-secondary"} 1""");
         if (expired)
         {
-            b.Log.ShouldContain("own certificate of CN=colo-agent ended at");
+            b.Log.ShouldContain("certificate CN=colo-agent expired at");
         }
 
         // A bad certificate does not affect the guest.

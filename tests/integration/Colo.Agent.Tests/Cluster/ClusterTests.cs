@@ -75,7 +75,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         request.Arbiter = new() { Directory = elsewhere.Path };
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.A.Client.PrepareAsync(request));
         refused.StatusCode.ShouldBe(StatusCode.InvalidArgument);
-        refused.Status.Detail.ShouldStartWith("arbiter.kubernetes: allowed is true");
+        refused.Status.Detail.ShouldStartWith("arbiter.kubernetes: expected true");
     }
 
     [Fact]
