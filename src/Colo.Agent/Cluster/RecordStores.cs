@@ -10,8 +10,7 @@ public sealed class RecordStores(ClusterAccess cluster)
     public IVolumeRecordStore Of(ReplicaSpec spec) =>
         !spec.ArbiterKubernetes ? new VolumeRecordFile(spec.ArbiterDirectory, spec.Uid)
         : cluster.IsEnabled
-            ? new VolumeRecordObject(
-                cluster.Client, spec.Namespace, spec.Name, spec.Uid, new() { RequestTimeout = cluster.RequestTimeout })
+            ? new VolumeRecordObject(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout }
         : new UnavailableStore(spec);
 
     private sealed class UnavailableStore(ReplicaSpec spec) : IVolumeRecordStore

@@ -1,32 +1,38 @@
 namespace Colo.Contracts;
 
-/// <summary>How a compare-and-swap ended; <see cref="Current"/> is what the store holds now, null where it holds no record.</summary>
-public readonly record struct RecordChange(bool Done, VolumeRecord? Current);
+/// <summary>Result of a compare-and-swap. <see cref="Current"/> is the stored record, or null if the store returned none.</summary>
+public readonly record struct RecordChange(bool Done, VolumeRecord? Current)
+{
+    public static RecordChange NoRecord => new(Done: false, Current: null);
+}
 
 /// <summary>
-/// Where the record of one volume is kept. Every read is of what was last written anywhere, never of a cache; every change is
-/// compare-and-swap, and of two writers that expect the same record exactly one gets it done. Safe for calls from several threads.
+/// Stores the record of one volume. Reads are linearizable. Changes are compare-and-swap, so exactly one of two writers that expect the
+/// same record succeeds. Thread-safe.
 /// </summary>
-/// <remarks>An <see cref="IOException"/> (nobody answers) or <see cref="InvalidDataException"/> (what is there is no record of this volume)
-/// is "no answer": the caller keeps holding, it never guesses. A change that ended so may have been done all the same; the next read
-/// tells. Both within a bounded time.</remarks>
+/// <remarks>
+/// Calls end within a bounded time. They throw <see cref="IOException"/> if the store is unreachable, and <see
+/// cref="InvalidDataException"/> if it holds something other than this volume's record. In both cases the caller must wait and never
+/// guess. A change that threw may still have been applied. The next read shows it.
+/// </remarks>
 public interface IVolumeRecordStore
 {
-    /// <summary>Where the record lies, for messages.</summary>
+    /// <summary>Location of the record, for messages.</summary>
     string Location { get; }
 
-    /// <summary>The record as last written; null where there is none.</summary>
+    /// <summary>Returns null if there is no record.</summary>
     Task<VolumeRecord?> ReadAsync(CancellationToken token);
 
-    /// <summary>Writes the first record of a volume, as revision 1, or as its own revision if a lost record is rebuilt; not done where one
-    /// exists.</summary>
+    /// <summary>Writes the record unless one exists. It gets revision 1, but a rebuilt record keeps its own revision.</summary>
     Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token);
 
-    /// <summary>Replaces <paramref name="expected"/> by <paramref name="next"/>, as the revision after it, or as its own revision
-    /// if that is higher; not done where the record has changed since.</summary>
-    /// <exception cref="ArgumentException"><paramref name="next"/> is of another volume or of a lower term.</exception>
+    /// <summary>
+    /// Writes <paramref name="next"/> if the stored record equals <paramref name="expected"/>. It gets the next revision, or keeps its
+    /// own if that is higher.
+    /// </summary>
+    /// <exception cref="ArgumentException"><paramref name="next"/> belongs to another volume or has a lower term.</exception>
     Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token);
 
-    /// <summary>Forgets the record; a success where there is none.</summary>
+    /// <summary>Also succeeds if there is no record.</summary>
     Task DeleteAsync(CancellationToken token);
 }

@@ -4,8 +4,8 @@ using System.Text.Json.Serialization;
 namespace Colo.Contracts;
 
 /// <summary>
-/// Who may write to a volume under which term, and whether its secondary may take over. Everybody who acts on it changes it by compare-and-swap
-/// through an <see cref="IVolumeRecordStore"/>, and never assumes that the change succeeded. The constructor rejects impossible states.
+/// Decides which node may write to a volume in which term, and whether the secondary may take over. Operator and agents change it only by
+/// compare-and-swap through an <see cref="IVolumeRecordStore"/>. The constructor rejects impossible states.
 /// </summary>
 public sealed record VolumeRecord
 {
@@ -53,7 +53,7 @@ public sealed record VolumeRecord
 
     public string Uid { get; }
 
-    /// <summary>Rises with each change of primary, never falls.</summary>
+    /// <summary>Increases with each change of the primary.</summary>
     public long Term { get; init; }
 
     /// <summary>Name of the only node that may acknowledge writes under <see cref="Term"/>.</summary>
@@ -64,38 +64,47 @@ public sealed record VolumeRecord
 
     public SecondaryState SecondaryState { get; init; }
 
-    /// <summary>Counts the changes of this record; set by the store, compared by compare-and-swap. 0: it is not stored yet.</summary>
+    /// <summary>The store increases this with each change. 0 means that the record is not stored yet.</summary>
     public long Revision { get; init; }
 
-    /// <summary>Random, created with the record and never changed. Tells this record from another one of the same volume. Empty: an older
-    /// version wrote the record.</summary>
+    /// <summary>
+    /// A random ID that distinguishes this record from a later one of the same volume. Empty if an older version wrote it.
+    /// </summary>
     public string RecordId { get; init; }
 
-    /// <summary>The first primary has made its disk, so a guest may have written to it. From then on no replica of a primary is created
-    /// empty. False has this meaning only if <see cref="RecordId"/> is set.</summary>
+    /// <summary>
+    /// The first primary has created its disk, so a guest may have written to it. From then on, a primary is never created empty. False
+    /// is reliable only if <see cref="RecordId"/> is set.
+    /// </summary>
     public bool Initialized { get; init; }
 
     /// <summary>
-    /// The generation that both copies had when the secondary was last recorded InSync. The record names nodes, and a node may come back with an older copy: its
-    /// pool was not mounted for a while, or a snapshot of it was put back. Such a copy never had this generation, and must not serve. Empty: unknown.
+    /// The generation ID of both replicas when the secondary was last recorded InSync, or empty if unknown. A node may return with an
+    /// older replica, because its pool was unmounted or restored from a snapshot. That replica never had this ID and must not serve.
     /// </summary>
     public string Content { get; init; }
 
-    /// <summary>No replica of a primary may be created empty any more. A record that an older version wrote, or dropped a field of, does not say
-    /// whether it is initialized. A second term, or a second copy that was in sync, shows it.</summary>
+    /// <summary>
+    /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
+    /// was in sync implies it.
+    /// </summary>
     [JsonIgnore]
     public bool MayHoldData => Initialized || Term > 1 || SecondaryState is SecondaryState.InSync or SecondaryState.Stale;
 
-    /// <summary>A new <see cref="RecordId"/>.</summary>
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 
-    /// <summary>The record of a takeover.</summary>
-    /// <param name="successor">The new primary. It is the present secondary, unless a person forced an older copy into service.</param>
-    /// <param name="former">State of the former primary's copy. It may stay InSync, because the new primary records Stale before it acknowledges a
-    /// write that only it has.</param>
-    /// <param name="isForced">A person accepts an older copy.</param>
+    /// <summary>Returns the record after a failover or switchover.</summary>
+    /// <param name="successor">The new primary. It is the current secondary, unless a user forces an older replica into service.</param>
+    /// <param name="former">
+    /// State of the former primary. It may stay InSync, because the new primary records Stale before it acknowledges an unreplicated
+    /// write.
+    /// </param>
+    /// <param name="isForced">A user accepts an older replica.</param>
     public VolumeRecord TakenOver(string successor, SecondaryState former, bool isForced = false) =>
         this with { Term = Term + 1, Primary = successor, Secondary = Primary, SecondaryState = former, Content = isForced ? "" : Content };
+
+    /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
+    internal VolumeRecord Validated() => new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content);
 
     private static void RequireId(string value, string what, string parameter)
     {

@@ -1,28 +1,39 @@
+using System.Buffers.Text;
 using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using Colo.Linux;
-using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Contracts;
 
 /// <summary>
-/// The embedded arbiter's truth: one JSON file a volume, in a directory that both agents and the control plane of one machine see.
-/// Changes are compare-and-swap under a file lock (temp file, fsync, rename, fsync), so that a reader sees the old or the new record,
-/// never half of one, and exactly one of two writers wins. Holds no state of its own: make one wherever it is needed.
+/// Stores the record as a JSON file in a directory that the agents and the control plane of one machine share. A change takes a file lock
+/// and replaces the file atomically. The class has no state of its own.
 /// </summary>
-/// <remarks>What is in the file is checked by <see cref="SealedJson"/>. Failures of the file system are an <see cref="IOException"/>; content that is no record is an <see cref="InvalidDataException"/>.
-/// Both mean "no answer": the caller keeps holding, it never guesses.</remarks>
+/// <remarks>
+/// The last two members of the file are its seal: <c>"format": 2, "sha256": "..."</c>. The hash covers every byte before its line. The
+/// file stays plain JSON, which users can read with jq.
+/// </remarks>
 public sealed class VolumeRecordFile : IVolumeRecordStore
 {
     private const int MaxRecordBytes = 64 << 10;
     private const int MaxUidLength = 63;
 
-    /// <summary>For the largest record. A primary that loses its secondary must record that before it acknowledges a write, also on a full disk.</summary>
+    /// <summary>Space for the largest record. A primary must be able to record the loss of its secondary even on a full disk.</summary>
     private const int ReserveBytes = 4096;
 
-    /// <summary>The lock is held for a few fsyncs; whoever holds it for longer hangs, and waiting on would hide that.</summary>
-    private static readonly TimeSpan LockBound = TimeSpan.FromSeconds(5);
+    /// <summary>A writer holds the lock for a few fsyncs. A longer wait would hide a writer that hangs.</summary>
+    private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan LockRetry = TimeSpan.FromMilliseconds(5);
+
+    private const int CurrentFormat = 2;
+    private const int HashCharacters = SHA256.HashSizeInBytes * 2;
+
+    private static readonly byte[] ObjectEnd = "\n}"u8.ToArray();
+    private static readonly byte[] FormatName = "\n  \"format\": "u8.ToArray();
+    private static readonly byte[] HashName = "\n  \"sha256\": \""u8.ToArray();
+    private static readonly byte[] End = "\"\n}"u8.ToArray();
 
     private readonly string directory;
     private readonly string uid;
@@ -41,7 +52,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
     public string Location => Path;
 
     /// <summary>A UID names files, sockets and exports: 1-63 of [a-z0-9-].</summary>
-    /// <exception cref="ArgumentException">it is anything else.</exception>
     public static void ValidateUid(string uid)
     {
         ArgumentNullException.ThrowIfNull(uid);
@@ -51,19 +61,12 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         }
     }
 
-    /// <summary>UIDs of all volumes with a record in <paramref name="directory"/>; none where it does not exist.</summary>
-    public static IReadOnlyList<string> List(string directory) =>
-        Directory.Exists(directory)
-            ? [.. Directory.EnumerateFiles(directory, "*.json").Select(System.IO.Path.GetFileNameWithoutExtension).Order(StringComparer.Ordinal)!]
-            : [];
-
-    /// <summary>The record as last written; null where there is none.</summary>
     public VolumeRecord? Read()
     {
         byte[] content;
         try
         {
-            // No sharing restriction: .NET would take an advisory lock for one, and a reader must never stand in a writer's way.
+            // Share everything. Otherwise .NET takes an advisory lock, and a reader could block a writer.
             using FileStream file = new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
             if (file.Length > MaxRecordBytes)
             {
@@ -81,7 +84,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         return Parse(content);
     }
 
-    /// <summary>Writes the first record of a volume; not done where one exists.</summary>
     public RecordChange TryCreate(VolumeRecord first)
     {
         ArgumentNullException.ThrowIfNull(first);
@@ -90,10 +92,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         return Read() is { } current ? new(false, current) : Write(first with { Revision = Math.Max(1, first.Revision) });
     }
 
-    /// <summary>
-    /// Replaces <paramref name="expected"/> (its revision counts) by <paramref name="next"/>; not done where the record has changed since.
-    /// </summary>
-    /// <exception cref="ArgumentException"><paramref name="next"/> is of another volume or of a lower term.</exception>
     public RecordChange TryReplace(VolumeRecord expected, VolumeRecord next)
     {
         ArgumentNullException.ThrowIfNull(expected);
@@ -110,7 +108,7 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             : Write(next with { Revision = Math.Max(expected.Revision + 1, next.Revision) });
     }
 
-    /// <summary>Forgets the volume. The lock file stays: removing it would let two writers hold two locks.</summary>
+    /// <summary>The lock file stays. If it were removed, two writers could lock two different files.</summary>
     public void Delete()
     {
         if (Directory.Exists(directory))
@@ -120,25 +118,24 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         }
     }
 
-    // Off the caller's thread: the lock may be waited for, and what is written is synchronised to the disk.
-    Task<VolumeRecord?> IVolumeRecordStore.ReadAsync(CancellationToken token) => Task.Run(() => Answered(Read), token);
+    // These calls run on the thread pool, because they wait for the lock and for fsync.
+    Task<VolumeRecord?> IVolumeRecordStore.ReadAsync(CancellationToken token) => Task.Run(() => DeniedAsIOException(Read), token);
 
     Task<RecordChange> IVolumeRecordStore.TryCreateAsync(VolumeRecord first, CancellationToken token) =>
-        Task.Run(() => Answered(() => TryCreate(first)), token);
+        Task.Run(() => DeniedAsIOException(() => TryCreate(first)), token);
 
     Task<RecordChange> IVolumeRecordStore.TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
-        Task.Run(() => Answered(() => TryReplace(expected, next)), token);
+        Task.Run(() => DeniedAsIOException(() => TryReplace(expected, next)), token);
 
     Task IVolumeRecordStore.DeleteAsync(CancellationToken token) => Task.Run(
-        () => Answered(() =>
+        () => DeniedAsIOException(() =>
         {
             Delete();
             return true;
         }),
         token);
 
-    /// <summary>A directory without permission is no answer, too.</summary>
-    private static T Answered<T>(Func<T> call)
+    private static T DeniedAsIOException<T>(Func<T> call)
     {
         try
         {
@@ -152,10 +149,8 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
 
     private RecordChange Write(VolumeRecord changed)
     {
-        // Through the constructor: a with-expression can reach a state that no reader would accept.
-        VolumeRecord record =
-            new(changed.Uid, changed.Term, changed.Primary, changed.Secondary, changed.SecondaryState, changed.Revision, changed.RecordId, changed.Initialized, changed.Content);
-        WholeFile.Replace(Path, SealedJson.Seal(JsonSerializer.SerializeToUtf8Bytes(record, VolumeRecordJson.Default.VolumeRecord)), ReserveBytes);
+        VolumeRecord record = changed.Validated();
+        WholeFile.Replace(Path, Seal(JsonSerializer.SerializeToUtf8Bytes(record, VolumeRecordJson.Default.VolumeRecord)), ReserveBytes);
         Directories.RequireSync(directory);
         return new(true, record);
     }
@@ -164,9 +159,9 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
     {
         try
         {
-            SealedJson.Require(content, Path);
+            RequireSeal(content, Path);
             VolumeRecord record = JsonSerializer.Deserialize(content, VolumeRecordJson.Default.VolumeRecord)
-                ?? throw new InvalidDataException($"{Path}: null is no record");
+                ?? throw new InvalidDataException($"{Path}: the file contains null instead of a record");
             return record.Uid == uid ? record : throw new InvalidDataException($"{Path}: holds the record of volume {record.Uid}");
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
@@ -186,10 +181,56 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             {
                 return new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None, bufferSize: 0);
             }
-            catch (IOException e) when (e is not DirectoryNotFoundException && Stopwatch.GetElapsedTime(start) < LockBound)
+            catch (IOException e) when (e is not DirectoryNotFoundException && Stopwatch.GetElapsedTime(start) < LockTimeout)
             {
                 Thread.Sleep(LockRetry);
             }
         }
     }
+
+    /// <param name="json">An indented object with at least one member.</param>
+    private static byte[] Seal(ReadOnlySpan<byte> json)
+    {
+        if (!json.EndsWith(ObjectEnd))
+        {
+            throw new ArgumentException("must be an indented object", nameof(json));
+        }
+
+        byte[] body = [.. json[..^ObjectEnd.Length], (byte)',', .. FormatName, .. Encoding.ASCII.GetBytes($"{CurrentFormat},")];
+        return [.. body, .. HashName, .. Hash(body), .. End];
+    }
+
+    /// <exception cref="InvalidDataException">The file is damaged or has a newer format.</exception>
+    private static void RequireSeal(ReadOnlySpan<byte> file, string path)
+    {
+        int bodyLength = file.Length - HashName.Length - HashCharacters - End.Length;
+        if (bodyLength < 0 || !file[bodyLength..].StartsWith(HashName) || !file.EndsWith(End))
+        {
+            RequireUnsealed(file, path);
+            return;
+        }
+
+        ReadOnlySpan<byte> body = file[..bodyLength];
+        if (!file.Slice(bodyLength + HashName.Length, HashCharacters).SequenceEqual(Hash(body)))
+        {
+            throw new InvalidDataException($"{path}: its checksum is wrong. The file is torn or was edited");
+        }
+
+        int at = body.LastIndexOf(FormatName);
+        if (at < 0 || !Utf8Parser.TryParse(body[(at + FormatName.Length)..], out int format, out _) || format > CurrentFormat)
+        {
+            throw new InvalidDataException($"{path}: the file has a newer format than {CurrentFormat}");
+        }
+    }
+
+    /// <summary>Format 1 has no seal. A file with only a part of a seal is damaged.</summary>
+    private static void RequireUnsealed(ReadOnlySpan<byte> file, string path)
+    {
+        if (file.IndexOf("sha256"u8) >= 0 || file.IndexOf("\"format\""u8) >= 0)
+        {
+            throw new InvalidDataException($"{path}: its checksum is incomplete. The file is torn");
+        }
+    }
+
+    private static byte[] Hash(ReadOnlySpan<byte> body) => Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(body)));
 }

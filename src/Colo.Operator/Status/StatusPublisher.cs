@@ -31,8 +31,7 @@ internal sealed class StatusPublisher
     public StatusPublisher(IKubernetes api, VolumeSessions sessions, VolumeEventSender notices, VolumeMetrics metrics, TimeProvider time,
         ILogger<StatusPublisher> log)
     {
-        HashSet<string> foreign = ["term", "currentPrimary", "currentSecondary", "secondaryState", "recordRevision", "recordId", "initialized", "recordContent"];
-        writer = new(api, ResourceVolumes.Type, new StatusWriterOptions { ForeignFields = foreign }, time);
+        writer = new(api, ResourceVolumes.Type, new StatusWriterOptions { ForeignFields = VolumeRecordObject.FieldNames }, time);
         this.sessions = sessions;
         this.notices = notices;
         this.metrics = metrics;

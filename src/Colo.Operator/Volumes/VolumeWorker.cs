@@ -78,7 +78,7 @@ internal sealed class VolumeWorker(
 
         // Ends before the place is given back: a guest may take long to thaw.
         await using QuiescedCheckpoint.Window window = quiesce.Open(session.Volume);
-        session.Record.Begin(SeenRecord.Of(session.Volume));
+        session.Record.Begin(VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status));
         VolumeOutcome round = await session.Driver.ReconcileAsync(
             new ReconcileRequest(session.Volume.Value, requests.ToIntent(session.Volume.IsBeingDeleted))
             {

@@ -57,7 +57,7 @@ internal sealed class ArbiterClient(
                     if (isOlder)
                     {
                         if (holdsOlderCopy
-                            || (await UpdateAsync(record, record with { Content = "" }, token)).Outcome == ArbiterOutcome.Unavailable)
+                            || (await UpdateAsync(record, record with { Content = "" }, token)).Current is null)
                         {
                             await Task.Delay(pause, time, token);
                         }
@@ -67,8 +67,8 @@ internal sealed class ArbiterClient(
 
                     if (IsOurs(record) && record is { RecordId.Length: > 0, Initialized: false })
                     {
-                        ArbiterAnswer answer = await UpdateAsync(record, record with { Initialized = true }, token);
-                        if (answer is not { Outcome: ArbiterOutcome.Updated, Record: { } initialized })
+                        RecordChange answer = await UpdateAsync(record, record with { Initialized = true }, token);
+                        if (answer is not { Done: true, Current: { } initialized })
                         {
                             await Task.Delay(pause, time, token);
                             continue;
@@ -221,16 +221,16 @@ internal sealed class ArbiterClient(
 
                 // An unanswered update may still have been applied. The record is unknown until a later update is answered.
                 uncertain = true;
-                ArbiterAnswer answer = await UpdateAsync(known, change(known), token);
-                if (answer.Outcome == ArbiterOutcome.Unavailable || answer.Record is null)
+                RecordChange answer = await UpdateAsync(known, change(known), token);
+                if (answer.Current is null)
                 {
                     await Task.Delay(pause, time, token);
                     continue;
                 }
 
                 uncertain = false;
-                Remember(answer.Record);
-                if (answer.Outcome == ArbiterOutcome.Updated)
+                Remember(answer.Current);
+                if (answer.Done)
                 {
                     return RecordOutcome.Recorded;
                 }
@@ -264,7 +264,7 @@ internal sealed class ArbiterClient(
     }
 
     /// <summary>An exception counts as no answer, because waiting is always safe.</summary>
-    private async ValueTask<ArbiterAnswer> UpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
+    private async ValueTask<RecordChange> UpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         try
         {
@@ -272,7 +272,7 @@ internal sealed class ArbiterClient(
         }
         catch (Exception) when (!token.IsCancellationRequested)
         {
-            return ArbiterAnswer.Unavailable;
+            return RecordChange.NoRecord;
         }
     }
 

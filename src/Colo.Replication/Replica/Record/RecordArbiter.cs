@@ -40,7 +40,7 @@ public sealed class RecordArbiter(IVolumeRecordStore records, string uid, ILogge
         }
     }
 
-    public async ValueTask<ArbiterAnswer> TryUpdateAsync(
+    public async ValueTask<RecordChange> TryUpdateAsync(
         VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         try
@@ -48,23 +48,18 @@ public sealed class RecordArbiter(IVolumeRecordStore records, string uid, ILogge
             RecordChange change = await records.TryReplaceAsync(expected, next, token);
             if (change is { Done: false, Current: { } other } && IsRolledBack(other))
             {
-                return ArbiterAnswer.Unavailable;
+                return RecordChange.NoRecord;
             }
 
             LogAvailable();
-            return change switch
-            {
-                { Done: true, Current: { } written } => ArbiterAnswer.Updated(written),
-                { Done: false, Current: { } current } => ArbiterAnswer.Conflict(current),
 
-                // The record is missing, which permits no conclusion.
-                _ => ArbiterAnswer.Unavailable,
-            };
+            // A record that is gone proves nothing, so it counts as an unavailable store.
+            return change.Current is null ? RecordChange.NoRecord : change;
         }
         catch (Exception e) when (IsNoAnswer(e))
         {
             LogUnavailable(e.Message);
-            return ArbiterAnswer.Unavailable;
+            return RecordChange.NoRecord;
         }
     }
 

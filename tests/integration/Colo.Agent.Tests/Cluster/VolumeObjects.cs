@@ -43,5 +43,5 @@ internal static class VolumeObjects
     }
 
     public static VolumeRecordObject Store(IKubernetes client, string @namespace, string name, string uid) =>
-        new(client, @namespace, name, uid, new() { RequestTimeout = TimeSpan.FromSeconds(2) });
+        new(client, @namespace, name, uid) { RequestTimeout = TimeSpan.FromSeconds(2) };
 }

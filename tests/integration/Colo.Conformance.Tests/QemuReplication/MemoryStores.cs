@@ -31,17 +31,17 @@ internal sealed class MemoryArbiter(VolumeRecord first) : IArbiter
         }
     }
 
-    public ValueTask<ArbiterAnswer> TryUpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
+    public ValueTask<RecordChange> TryUpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         lock (guard)
         {
             if (expected.Revision != record.Revision)
             {
-                return new(ArbiterAnswer.Conflict(record));
+                return new(new RecordChange(Done: false, record));
             }
 
             record = next with { Revision = record.Revision + 1 };
-            return new(ArbiterAnswer.Updated(record));
+            return new(new RecordChange(Done: true, record));
         }
     }
 }

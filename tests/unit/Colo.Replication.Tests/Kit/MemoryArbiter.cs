@@ -49,7 +49,7 @@ public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
         return new(IsSilent ? null : Record);
     }
 
-    public async ValueTask<ArbiterAnswer> TryUpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
+    public async ValueTask<RecordChange> TryUpdateAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         if (Gate is not null)
         {
@@ -61,18 +61,18 @@ public sealed class MemoryArbiter(VolumeRecord first) : IArbiter
             Updates++;
             if (IsSilent)
             {
-                return ArbiterAnswer.Unavailable;
+                return RecordChange.NoRecord;
             }
 
             if (record.Revision != expected.Revision)
             {
-                return LosesAnswers ? ArbiterAnswer.Unavailable : ArbiterAnswer.Conflict(record);
+                return LosesAnswers ? RecordChange.NoRecord : new RecordChange(Done: false, record);
             }
 
             next.Term.ShouldBeGreaterThanOrEqualTo(record.Term);
             record = next with { Revision = record.Revision + 1 };
             History.Add(record.SecondaryState);
-            return LosesAnswers ? ArbiterAnswer.Unavailable : ArbiterAnswer.Updated(record);
+            return LosesAnswers ? RecordChange.NoRecord : new RecordChange(Done: true, record);
         }
     }
 

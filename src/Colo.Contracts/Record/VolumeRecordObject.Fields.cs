@@ -1,0 +1,143 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+namespace Colo.Contracts;
+
+// Converts between the record and the fields of the status.
+public sealed partial class VolumeRecordObject
+{
+    private const string Term = "term";
+    private const string Primary = "currentPrimary";
+    private const string Secondary = "currentSecondary";
+    private const string SecondaryState = "secondaryState";
+    private const string Revision = "recordRevision";
+    private const string RecordId = "recordId";
+    private const string Initialized = "initialized";
+    private const string Content = "recordContent";
+
+    /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
+    public static IReadOnlySet<string> FieldNames { get; } =
+        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content };
+
+    /// <summary>
+    /// Returns the record in a cached status, or null if it is absent or invalid. It may be outdated, so it can show that nothing needs to
+    /// be done, but must never be the basis of an action.
+    /// </summary>
+    public static VolumeRecord? FromCache(string uid, ReplicatedVolumeStatus? status)
+    {
+        if (status is not { RecordRevision: { } revision, Term: > 0 })
+        {
+            return null;
+        }
+
+        try
+        {
+            return new(
+                uid, status.Term, status.CurrentPrimary, status.CurrentSecondary, status.SecondaryState, revision,
+                status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision));
+        }
+        catch (ArgumentException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns null if the status holds no record.</summary>
+    private static VolumeRecord? FromFields(string uid, JsonElement volume, string location)
+    {
+        if (Member(volume, "status") is not { ValueKind: JsonValueKind.Object } status
+            || Member(status, Revision) is not { } revision)
+        {
+            return null;
+        }
+
+        try
+        {
+            return new(
+                uid,
+                Member(status, Term)?.GetInt64() ?? 0,
+                Member(status, Primary)?.GetString() ?? "",
+                Member(status, Secondary)?.GetString() ?? "",
+                string.IsNullOrEmpty(Member(status, Secondary)?.GetString())
+                    ? Contracts.SecondaryState.None
+                    : ParseState(Member(status, SecondaryState)?.GetString()),
+                revision.GetInt64(),
+                Member(status, RecordId)?.GetString() ?? "",
+                Member(status, Initialized)?.GetBoolean() ?? false,
+                ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()));
+        }
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException or FormatException)
+        {
+            throw new InvalidDataException($"{location}: its status holds an invalid record: {e.Message}", e);
+        }
+    }
+
+    /// <summary>A record without an ID is written as older versions write it. The newer fields are then absent.</summary>
+    private static JsonObject ToFields(VolumeRecord record)
+    {
+        JsonObject fields = new()
+        {
+            [Term] = record.Term,
+            [Primary] = record.Primary,
+            [Secondary] = record.Secondary,
+            [SecondaryState] = record.SecondaryState.ToString(),
+            [Revision] = record.Revision,
+        };
+        if (record.RecordId.Length > 0)
+        {
+            fields[RecordId] = record.RecordId;
+            fields[Initialized] = record.Initialized;
+            fields[Content] = $"{record.Revision}:{record.Content}";
+        }
+
+        return fields;
+    }
+
+    /// <summary>Builds a JSON patch (RFC 6902) that the API server applies only if the UID and the record are as expected.</summary>
+    private static JsonArray TestedPatch(string uid, VolumeRecord expected, JsonObject next)
+    {
+        JsonArray patch = [Step("test", "/metadata/uid", uid)];
+        foreach ((string field, JsonNode? value) in ToFields(expected))
+        {
+            patch.Add(Step("test", "/status/" + field, value?.DeepClone()));
+        }
+
+        foreach ((string field, JsonNode? value) in next)
+        {
+            // "add" replaces a field that exists, and creates one that an older version did not write.
+            patch.Add(Step("add", "/status/" + field, value?.DeepClone()));
+        }
+
+        return patch;
+
+        static JsonObject Step(string operation, string path, JsonNode? value) =>
+            new() { ["op"] = operation, ["path"] = path, ["value"] = value };
+    }
+
+    /// <summary>In a merge patch, null removes a field.</summary>
+    private static JsonObject NullFields() => new(FieldNames.Select(field => KeyValuePair.Create(field, (JsonNode?)null)));
+
+    /// <summary>
+    /// The content is stored with the revision that wrote it. An older version changes the record without updating this field, so a
+    /// different revision means "unknown". So does malformed text, because an agent may write anything here.
+    /// </summary>
+    private static string ContentOf(string? stored, long revision)
+    {
+        string stamp = $"{revision}:";
+        return stored is not null && stored.StartsWith(stamp, StringComparison.Ordinal)
+            && stored.Length - stamp.Length <= VolumeRecord.MaxRecordIdLength
+            ? stored[stamp.Length..]
+            : "";
+    }
+
+    private static JsonElement? Member(JsonElement parent, string name) =>
+        parent.ValueKind == JsonValueKind.Object && parent.TryGetProperty(name, out JsonElement child)
+        && child.ValueKind != JsonValueKind.Null
+            ? child
+            : null;
+
+    private static SecondaryState ParseState(string? text) =>
+        text is null ? Contracts.SecondaryState.None
+        : Enum.TryParse(text, out SecondaryState state) && Enum.IsDefined(state) && !int.TryParse(text, out _) ? state
+        : throw new ArgumentException($"{SecondaryState} '{text}'");
+}
