@@ -16,7 +16,7 @@ render() {
   shift 2
   mkdir -p "$(dirname "$file")"
   {
-    echo "# Made from $chart/templates/$template by \`make manifests\`; not to be edited."
+    echo "# Generated from $chart/templates/$template by \`make manifests\`. Do not edit."
     "$helm" template colo-operator "$root/$chart" --namespace colo-system --kube-version 1.35 --show-only "templates/$template" "$@" |
       sed -E '/^ *helm\.sh\/chart: /d; /^# Source: /d; s/^( *app\.kubernetes\.io\/managed-by: )Helm$/\1kustomize/' | sed '1{/^---$/d}'
   } >"$file"

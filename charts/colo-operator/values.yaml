@@ -1,4 +1,4 @@
-# Every value, with its default. values.schema.json refuses what is not listed there; charts/README.md explains what to set and why.
+# All values with their defaults. values.schema.json rejects unknown keys. See also charts/README.md.
 
 nameOverride: ""
 fullnameOverride: ""
@@ -7,7 +7,7 @@ image:
   # Two images come from one Dockerfile: <repository>-operator and <repository>-agent.
   repository: ghcr.io/colo-operator/colo
   tag: ""                         # empty: the chart's appVersion
-  digest:                         # sha256:...; wins over the tag
+  digest:                         # sha256:...; overrides the tag
     operator: ""
     agent: ""
   pullPolicy: IfNotPresent
@@ -18,11 +18,11 @@ commonLabels: {}
 commonAnnotations: {}
 
 operator:
-  replicas: 2                     # one leads, the others wait; two on two nodes survive the death of either
-  watchNamespaces: []             # whose volumes are driven; empty: all
-  leaderLease: 6s                 # a leader silent for so long is replaced
-  deletionGrace: 5m               # how long a deletion waits for a node that does not answer
-  workers: 32                     # volumes worked on at the same time
+  replicas: 2                     # one is the leader; the other takes over if the leader's node fails
+  watchNamespaces: []             # namespaces whose volumes the operator manages; empty: all
+  leaderLease: 6s                 # a leader that does not renew its Lease for this long is replaced
+  deletionGrace: 5m               # how long the deletion of a volume waits for an unreachable node
+  workers: 32                     # maximum number of concurrent reconciles
   logFormat: json                 # json | text
   port: 8080                      # /metrics, /healthz, /readyz
   extraArgs: []
@@ -31,7 +31,7 @@ operator:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 512Mi}
   nodeSelector: {kubernetes.io/os: linux}
-  # A node that dies takes its operator along for this long only; the other replica leads meanwhile.
+  # Kubernetes replaces an operator pod 30 seconds after it marks its node as failed.
   tolerations:
     - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
     - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
@@ -40,46 +40,47 @@ operator:
   podAnnotations: {}
 
 agent:
-  # Where volumes may live: names for spec.storagePool, directories of the node. A pool's path is the same inside the container, so that
+  # Storage pools. Each maps a name for spec.storagePool to a directory on the node. The container mounts it at the same path, so that
   # messages name paths that exist on the node.
   pools:
     - name: default
       path: /var/lib/colo/default
-      type: DirectoryOrCreate     # Directory: refuse to start where it is not there (a disk that was not mounted)
-  # Buffers of medium Memory. hostPath: a tmpfs of the node, which an upgraded agent finds again. emptyDir: gone with the pod, so that each
-  # upgrade costs a resync; but it has a sizeLimit and counts against the pod's memory.
+      type: DirectoryOrCreate     # Directory: the agent does not start if the path is missing, such as on an unmounted disk
+  # Location of checkpoint buffers with medium Memory.
+  # hostPath uses a tmpfs of the node, so the buffers survive an upgrade of the agent.
+  # emptyDir has a sizeLimit and counts against the pod's memory. It is deleted with the pod, so each upgrade causes a resync.
   memoryBuffer:
     type: hostPath                # hostPath | emptyDir
     path: /dev/shm/colo
-    sizeLimit: 4Gi                # of the emptyDir
+    sizeLimit: 4Gi                # only for emptyDir
   runDirectory: /run/colo         # guests find their disks as unix sockets under <runDirectory>/sockets
-  # Agents use the node's network: a disk must not depend on the pod network, and the ports stay over restarts.
+  # Agents use the host network, so that disks do not depend on the pod network and keep their addresses after a restart.
   listenAddress: 0.0.0.0
   ports: {grpc: 9540, replication: 9541, guest: 9542, metrics: 9543}
-  # Guest disks over TCP as well, for guests in the pod network.
+  # Also serves the disks over TCP, for guests in the pod network.
   guestTcp:
     enabled: false
     listenAddress: 0.0.0.0
-    # auto: wherever tls.mode is not none, a guest shows a certificate for NAME.NAMESPACE.colo-guest of its volume, of the agents' authority.
-    # none: NBD knows no users, whoever reaches the port reads and writes the disks.
+    # auto: unless tls.mode is none, a guest needs a certificate for NAME.NAMESPACE.colo-guest from the agents' CA.
+    # none: NBD has no authentication, so any client that reaches the port can read and write the disks.
     tls: auto                     # auto | required | none
-  # Who may open the guests' unix sockets, beside root: QEMU in KubeVirt's pods, and in many distributions' libvirt, is user and group 107.
+  # Permissions of the guests' unix sockets. QEMU runs as group 107 in KubeVirt and in the libvirt of many distributions.
   guestSocket:
-    group: 107                    # number of a group; null: root's
+    group: 107                    # group ID; null: root
     mode: "0660"
   logFormat: json                 # json | text
-  extraArgs: []                   # as colo-agent --help lists them
+  extraArgs: []                   # see colo-agent --help
   priorityClassName: system-node-critical
-  # No memory limit: a tmpfs page counts against the container that first wrote it.
+  # The agent has no memory limit, because tmpfs pages count against the container that first wrote them.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   nodeSelector: {kubernetes.io/os: linux}
-  # Everywhere, and to stay there: a cordoned, drained or tainted node still holds replicas.
+  # The agent tolerates all taints, because a cordoned, drained or tainted node still holds replicas.
   tolerations:
     - operator: Exists
   affinity: {}
   updateStrategy:
-    maxUnavailable: 1             # more than one at a time could take both replicas of a volume
+    maxUnavailable: 1             # a higher number could stop both replicas of a volume
   minReadySeconds: 5
   terminationGracePeriodSeconds: 40
   podLabels: {}
@@ -92,25 +93,25 @@ serviceAccounts:
   agent: {name: "", annotations: {}}
 
 tls:
-  # Mutual TLS between the operator and the agents, and between the agents. Rotated certificates are taken up without a restart.
-  #   selfSigned   an authority made by Helm, kept over upgrades (needs a live cluster: `helm template` makes another each time). Each node's
-  #                agent asks the cluster's certificate API for a certificate of its own, and the operator signs it
-  #   certManager  Certificates for cert-manager; without an issuerRef, an authority of the chart's own. One for all agents
-  #   none         plain connections: only in a network that nobody else can reach
+  # Mutual TLS between the operator and the agents, and between the agents. They reload rotated certificates without a restart.
+  #   selfSigned   Helm creates a CA and keeps it across upgrades. The operator signs a certificate for each node.
+  #                Do not use this with `helm template`, which creates a new CA each time.
+  #   certManager  cert-manager issues the certificates, and all agents share one. Without issuerRef, the chart creates a CA.
+  #   none         No encryption and no authentication. Use this only in an isolated network.
   mode: selfSigned
-  # A directory of each node with tls.crt, tls.key and ca.crt of a certificate for NODE.colo-agent, made by whoever sets up nodes. Agents then
-  # are who their node is, and a certificate that names no node is refused. Empty: as the mode says.
+  # A directory on each node in which you provide tls.crt, tls.key and ca.crt for the DNS name NODE.colo-agent. Agent certificates without
+  # a node name are then rejected. If this is empty, tls.mode provides the agents' certificates.
   agentHostPath: ""
-  # {name: ..., kind: ClusterIssuer, group: cert-manager.io}. The issuer, and every authority between it and its root, must sign for
-  # nobody else: agents get the root certificate, and accept every certificate below it. These certificates are the only proof of who is
-  # who: a certificate with the DNS name colo-operator commands every agent, and one with colo-agent reads and writes copies of disks.
+  # {name: ..., kind: ClusterIssuer, group: cert-manager.io}
+  # Use an issuer whose whole chain signs only for this installation, because agents accept every certificate under the root. One with the
+  # DNS name colo-operator controls every agent. One with colo-agent can read and write replicas.
   issuerRef: {}
   duration: 2160h                 # certManager: how long a certificate is valid, and when it is renewed
   renewBefore: 720h
   selfSigned:
     caDays: 3650
     certificateDays: 825
-    renewAfterDays: 365           # an upgrade of the release renews what is older
+    renewAfterDays: 365           # `helm upgrade` renews certificates that are older than this
 
 monitoring:
   podMonitor:                     # needs the CRDs of Prometheus Operator
@@ -120,23 +121,22 @@ monitoring:
   prometheusRule:
     enabled: false
     labels: {}
-    disabled: []                  # names of alerts that are left out
-  dashboards:                     # ConfigMaps as Grafana's sidecar collects them
+    disabled: []                  # names of alerts to disable
+  dashboards:                     # ConfigMaps for Grafana's dashboard sidecar
     enabled: false
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
 crds:
-  install: true                   # kept when the release is uninstalled: with the CRD every ReplicatedVolume would go
+  install: true                   # `helm uninstall` keeps the CRD, because deleting it would delete every ReplicatedVolume
 
 rbac:
   create: true
-  # Lets people with the cluster's roles view, edit and admin work with ReplicatedVolumes.
+  # Adds ReplicatedVolumes to the ClusterRoles view, edit and admin.
   aggregate: true
 
-# An agent may write only the state of the secondary of a volume whose primary is its node, and only its own Lease. This takes Kubernetes 1.30.
-# false: the token of one node's agent can make any node the primary of any volume, and so overwrite or stop every disk. An older cluster can only
-# be used so.
+# Limits each agent to its own Lease, and to the secondary's state of the volumes whose primary is on its node.
+# If you disable this, the token of one agent can make any node the primary of any volume, and so overwrite or stop every disk.
 admissionPolicy:
   enabled: true
 
@@ -145,10 +145,10 @@ kubevirt:
 
 podDisruptionBudget:
   enabled: true
-  maxUnavailable: 1               # never minAvailable: with one replica that would block every drain
+  maxUnavailable: 1               # minAvailable is not offered, because with one replica it would block every drain
 
 networkPolicy:
-  enabled: false                  # for the operator; the agents are in the node's network, where no NetworkPolicy reaches
+  enabled: false                  # only for the operator; a NetworkPolicy does not apply to the agents on the host network
   metricsFrom: []                 # peers that may scrape; empty: all
 
-priorityClassName: ""             # for both, where set; else operator.priorityClassName and agent.priorityClassName
+priorityClassName: ""             # overrides operator.priorityClassName and agent.priorityClassName

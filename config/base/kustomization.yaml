@@ -1,4 +1,4 @@
-# All but the CRD and the certificates.
+# The namespace, roles, operator and agents. Install config/default, which adds the CRD and the admission policies.
 namespace: colo-system
 resources:
   - namespace.yaml

@@ -1,3 +1,3 @@
-# Instead of config/tls, where cert-manager is installed.
+# Use this instead of config/tls if cert-manager is installed.
 resources:
   - certificates.yaml

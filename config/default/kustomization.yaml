@@ -1,9 +1,9 @@
-# What the chart installs with its defaults, but for the certificates (see README.md): for Kubernetes 1.30 and later.
+# The chart's defaults without the certificates (see ../README.md). Needs Kubernetes 1.30 or later.
 resources:
   - ../base
   - ../crd
   - ../admission
-# Where the images come from:
+# To use another registry:
 # images:
 #   - {name: ghcr.io/colo-operator/colo-operator, newName: registry.example/colo-operator, newTag: 0.1.0}
 #   - {name: ghcr.io/colo-operator/colo-agent, newName: registry.example/colo-agent, newTag: 0.1.0}

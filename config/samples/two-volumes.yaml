@@ -1,4 +1,4 @@
-# Two volumes of one VM: a database that fails over by itself, and a log disk that waits for a person.
+# Two volumes of one VM: a database with automatic failover, and a log disk with manual failover.
 apiVersion: colo.dev/v1alpha1
 kind: ReplicatedVolume
 metadata: {name: db-disk}

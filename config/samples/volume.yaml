@@ -1,4 +1,4 @@
-# All that a volume needs. volume-full.yaml has every field.
+# A minimal volume. docs/api.md describes all fields.
 apiVersion: colo.dev/v1alpha1
 kind: ReplicatedVolume
 metadata:

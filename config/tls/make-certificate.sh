@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes one certificate of the authority that make-secrets.sh keeps, for a node's agent or for a volume's guest:
+# Issues a certificate for a node's agent or a volume's guest from the CA of make-secrets.sh:
 #
 #   config/tls/make-certificate.sh FOLDER node-a.colo-agent OUT         OUT is what tls.agentHostPath names on that node
 #   config/tls/make-certificate.sh FOLDER NAME.NAMESPACE.colo-guest OUT

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes an authority and the certificates of operator and agents, and prints them as Secrets:
+# Creates a CA and the certificates of the operator and the agents, and prints them as Secrets:
 #
 #   config/tls/make-secrets.sh | kubectl apply -f -
 #
-# The authority is kept in FOLDER (default ./colo-ca): called again with it, the script renews the certificates, and running pods take them
-# up without a restart. Whoever has FOLDER/ca.key commands every disk.
+# The CA is kept in FOLDER (default ./colo-ca). Run the script again to renew the certificates. Pods reload them without a restart.
+# Protect FOLDER/ca.key, because it gives access to every disk.
 #
 #   config/tls/make-secrets.sh [FOLDER]     NAMESPACE=colo-system  DAYS=825
 set -euo pipefail

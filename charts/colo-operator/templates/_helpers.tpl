@@ -2,7 +2,7 @@
 {{- default .Chart.Name .Values.nameOverride | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- /* Cut at 50: "-operator-tls" and the like must fit below 63. */ -}}
+{{- /* At most 50 characters, so that suffixes such as "-operator-tls" fit into 63. */ -}}
 {{- define "colo-operator.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
@@ -40,7 +40,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end -}}
 
-{{- /* Call with (list $ "operator"): the metadata's labels of one component, and annotations where there are any. */ -}}
+{{- /* Labels and annotations of one component. Call it with (list $ "operator"). */ -}}
 {{- define "colo-operator.metadata" -}}
 {{- $root := index . 0 -}}
 labels:
@@ -66,7 +66,7 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{- /* Kubernetes 1.20 knows only policy/v1beta1, 1.25 no longer does. */ -}}
+{{- /* The tests run on Kubernetes 1.20, which has only policy/v1beta1. */ -}}
 {{- define "colo-operator.pdbApiVersion" -}}
 {{- if and (semverCompare ">=1.21-0" .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "policy/v1") -}}
 policy/v1
@@ -75,8 +75,8 @@ policy/v1beta1
 {{- end -}}
 {{- end -}}
 
-{{- /* Admission policies are stable from 1.30, and from 1.30 a service account's token names the node of its pod. Nothing else stops an agent
-from making any node the primary of any volume. So an older cluster needs a decision, not a default. */ -}}
+{{- /* Admission policies, and tokens that name the node of their pod, need Kubernetes 1.30. Only they stop an agent from making any
+node the primary of any volume, so the chart never disables them by itself. */ -}}
 {{- define "colo-operator.hasAdmissionPolicy" -}}
 {{- if .Values.admissionPolicy.enabled -}}
 {{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version -}}
@@ -86,12 +86,12 @@ true
 {{- end -}}
 {{- end -}}
 
-{{- /* The authority is the chart's own and its key is here: the operator gives each node's agent a certificate of its own. */ -}}
+{{- /* True if the chart owns the CA's key. The operator then signs a certificate for each node. */ -}}
 {{- define "colo-operator.signsAgents" -}}
 {{- if and (eq .Values.tls.mode "selfSigned") (not .Values.tls.agentHostPath) }}true{{ end -}}
 {{- end -}}
 
-{{- /* Every agent then has a certificate for its node, and one that names none is refused. */ -}}
+{{- /* True if every agent has a certificate for its node. Certificates without a node name are then rejected. */ -}}
 {{- define "colo-operator.nodeNamesRequired" -}}
 {{- if and (include "colo-operator.hasTls" .) (or .Values.tls.agentHostPath (include "colo-operator.signsAgents" .)) }}true{{ end -}}
 {{- end -}}

@@ -29,7 +29,7 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: {{ include "colo-operator.agentServiceAccount" . }}
-      # Projected below: a token that is bound to its pod, and so to its node, on every version of Kubernetes.
+      # The projected volume below provides a token that is bound to the pod, and so to its node.
       automountServiceAccountToken: false
       {{- with (default .Values.agent.priorityClassName .Values.priorityClassName) }}
       priorityClassName: {{ . }}
@@ -44,7 +44,7 @@ spec:
       securityContext:
         seccompProfile: {type: RuntimeDefault}
         {{- if not (kindIs "invalid" .Values.agent.guestSocket.group) }}
-        # A member of the group may give a socket to it, without any capability.
+        # A member of the group can assign a socket to it without any capability.
         supplementalGroups: [{{ int .Values.agent.guestSocket.group }}]
         {{- end }}
       containers:
@@ -76,13 +76,13 @@ spec:
             - --log-format={{ .Values.agent.logFormat }}
             {{- if include "colo-operator.hasTls" . }}
             {{- if include "colo-operator.signsAgents" . }}
-            # A certificate for this node alone, by the cluster's certificate API. The key never leaves the node, and survives the pod.
+            # The agent requests a certificate for its node. The key never leaves the node, and survives the pod.
             - --tls-signer=colo.dev/agent
             - --tls-certificate-file={{ .Values.agent.runDirectory }}/tls/tls.crt
             - --tls-key-file={{ .Values.agent.runDirectory }}/tls/tls.key
             - --tls-ca-file=/etc/colo/authority/ca.crt
             {{- else }}
-            # The whole directory: a file mounted by subPath would never change.
+            # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - --tls-directory=/etc/colo/tls
             {{- end }}
             {{- if include "colo-operator.nodeNamesRequired" . }}
@@ -110,7 +110,7 @@ spec:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 1
             failureThreshold: 120
-          # Alive, not healthy: a disk that hangs is reported, and a restart would not mend it.
+          # This probe ignores the disks, because a restart does not repair a disk that hangs.
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 10

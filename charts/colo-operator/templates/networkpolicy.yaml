@@ -10,8 +10,8 @@ spec:
     matchLabels:
       {{- include "colo-operator.selectorLabels" . | nindent 6 }}
       app.kubernetes.io/component: operator
-  # Nobody calls the operator but who scrapes it. Where it may go is not said: the API server and the agents are on the nodes' addresses,
-  # which no selector names.
+  # Only metrics scrapers connect to the operator. Egress is not restricted, because no selector matches the node addresses of the API
+  # server and the agents.
   policyTypes: [Ingress]
   ingress:
     - ports:

@@ -108,7 +108,7 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             {{- if include "colo-operator.hasTls" . }}
-            # The whole directory: a file mounted by subPath would never change.
+            # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
             {{- end }}
             {{- if include "colo-operator.signsAgents" . }}

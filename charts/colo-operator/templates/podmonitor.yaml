@@ -27,10 +27,10 @@ spec:
     - port: metrics
       path: /metrics
       interval: {{ $.Values.monitoring.podMonitor.interval }}
-      # A volume's namespace is the volume's, not the agent's.
+      # Keep the volume's namespace label. Prometheus would replace it with the agent's.
       honorLabels: true
       relabelings:
-        # The alerts and the dashboard know the two by these names.
+        # The alerts and dashboards use these job names.
         - {targetLabel: job, replacement: colo-{{ $role }}}
         - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: node}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- if .Values.monitoring.prometheusRule.enabled }}
-{{- /* The file is what promtool reads; here it only loses the alerts that are switched off. */}}
+{{- /* Embeds the rules file without the disabled alerts. */}}
 {{- $file := .Files.Get "files/rules/colo-alerts.yaml" | fromYaml }}
 {{- $disabled := .Values.monitoring.prometheusRule.disabled }}
 apiVersion: monitoring.coreos.com/v1

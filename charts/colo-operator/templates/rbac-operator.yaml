@@ -52,7 +52,7 @@ subjects:
     name: {{ include "colo-operator.operatorServiceAccount" . }}
     namespace: {{ .Release.Namespace }}
 ---
-# It reads the Leases of the agents, which say where they are and that they live. It writes only its own, as leader.
+# The operator finds the agents through their Leases. It writes only the Lease for leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -68,7 +68,7 @@ rules:
     resourceNames: [colo-operator]
     verbs: [update, patch]
   {{- if include "colo-operator.signsAgents" . }}
-  # On which node the agent is that asks for a certificate.
+  # The operator looks up the node of the pod that requests a certificate.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get]

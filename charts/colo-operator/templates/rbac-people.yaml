@@ -25,7 +25,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
-  # Not the status: in it is the record that says who may write.
+  # Users cannot write the status, because it holds the record that names the primary.
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes]
     verbs: [create, update, patch, delete]

@@ -10,7 +10,7 @@
 {{- else }}
 {{- $ca = genCA "colo-ca" (int $days.caDays) }}
 {{- end }}
-# The authority. Its key stays here: an upgrade signs with it what has grown old, the operator the certificates of the agents.
+# The CA with its key. `helm upgrade` uses it to renew the operator's certificate, and the operator to sign those of the agents.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -22,8 +22,8 @@ data:
   tls.crt: {{ $ca.Cert | b64enc }}
   tls.key: {{ $ca.Key | b64enc }}
 ---
-# The authority that agents trust. It is apart from the Secret above because a node can read what its pods mount. It is a Secret and not a ConfigMap,
-# although it is public: who can replace it commands every agent, and more people may edit ConfigMaps than Secrets.
+# The CA certificate for the agents. It is separate from the key, because a node can read the Secrets that its pods mount.
+# It is not a ConfigMap, because a user who replaces it controls every agent, and more users may edit ConfigMaps than Secrets.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,5 +1,5 @@
-# The alerts, in the format of Prometheus and promtool. The chart's PrometheusRule contains this file. The expressions need the labels `volume`,
-# `namespace` and `node` as the agents report them (honor_labels: true), and the jobs `colo-agent` and `colo-operator`.
+# A Prometheus rules file, which the chart's PrometheusRule embeds. The expressions need the jobs `colo-agent` and `colo-operator`, and
+# the labels `volume`, `namespace` and `node` as the agents report them (honor_labels: true).
 groups:
   - name: colo-volumes
     rules:
@@ -8,29 +8,30 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }} has only one complete copy"
+          summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }} has no secondary in sync"
           description: >-
-            For five minutes no connected secondary has had every acknowledged write. If the primary's node fails now, no copy can take over
-            without losing writes.
+            For five minutes no connected secondary has had every acknowledged write. If the primary's node fails now, a failover loses
+            writes.
           runbook: >-
-            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The message of the condition Protected says what is missing. Phase
-            Syncing: wait until the resync ends. Phase Degraded: start the node that the message names, or its agent, again. If it stays away, the
-            operator creates a new copy after spec.failover.replaceAfter (default 10 minutes), if another node fits. Phase Faulted: see
-            ColoFailoverFailed. Do not drain the primary's node before the phase is Protected.
+            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The message of the condition Protected says what
+            is missing. If the phase is Syncing, wait until the resync ends. If it is Degraded, restart the node or agent that the message
+            names. If that stays down, the operator rebuilds the replica after spec.failover.replaceAfter (default 10 minutes), if another
+            node fits. If the phase is Faulted, see ColoFailoverFailed. Do not drain the primary's node before the phase is Protected.
       - alert: ColoVolumeSuspended
         expr: max by (namespace, volume, node) (colo_volume_suspended) == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }} answers no writes on {{ $labels.node }}"
+          summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }} is holding all writes on {{ $labels.node }}"
           description: >-
-            The primary holds the guest's writes, and the guest waits for its disk. Usually the secondary is lost, and the primary cannot record that in the
-            status of the ReplicatedVolume. It does not acknowledge a write before.
+            The primary holds the guest's writes, and the guest waits for its disk. Usually the secondary is lost, and the primary cannot
+            record that in the status of the ReplicatedVolume. It acknowledges no write until it has done so.
           runbook: >-
-            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The condition Ready says why writes are held. "the arbiter", or a lost
-            secondary: node {{ $labels.node }} does not reach the API server, or the agents lack their rights (403 in the agent's log). "the map of changed
-            blocks": the pool on this node cannot be written; check the disk. The agent's log names volumes by their UID (metadata.uid). No acknowledged
-            write is lost. Writes continue when the cause is removed, or the secondary is back.
+            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The message of the condition Ready says why
+            writes are held. If it names the arbiter, the record or a lost secondary, check that node {{ $labels.node }} reaches the API
+            server, and look for 403 errors in its agent's log. If it says that something cannot be written, check the disk of the storage
+            pool on that node. The agent's log names volumes by their UID (metadata.uid). No acknowledged write is lost. Writes continue
+            when the cause is removed, or the secondary is back.
       - alert: ColoVolumeStale
         expr: |-
           max by (namespace, volume) (colo_volume_primary) == 1
@@ -39,13 +40,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The second copy of volume {{ $labels.namespace }}/{{ $labels.volume }} is out of date, and no resync runs"
+          summary: "The secondary of volume {{ $labels.namespace }}/{{ $labels.volume }} is out of date, and no resync runs"
           description: >-
-            For ten minutes the second copy has lacked acknowledged writes. It cannot take over automatically.
+            For ten minutes the secondary has lacked acknowledged writes. It cannot take over automatically.
           runbook: >-
-            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The conditions Protected and SpecApplied say why no resync runs: the
-            secondary's node or agent is away, its pool failed, or no other node fits (placement, free space). The resync begins by itself
-            when the cause is removed.
+            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The conditions Protected and SpecApplied say why
+            no resync runs: the secondary's node or agent is down, its pool failed, or no other node fits (placement, free space). The
+            resync starts automatically when the cause is removed.
       - alert: ColoCheckpointTooOld
         expr: |-
           min by (namespace, volume) (colo_checkpoint_age_seconds) > 900
@@ -55,11 +56,12 @@ groups:
         annotations:
           summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }} had no checkpoint for {{ $value | humanizeDuration }}"
           description: >-
-            The guest writes, but no checkpoint succeeds. The buffer grows, and a failover to the last checkpoint would lose the writes since then.
+            The guest writes, but no checkpoint succeeds. The buffer grows, and a failover to the last checkpoint would lose the writes
+            since then.
           runbook: >-
-            Look for Events CheckpointFailed and for the alert ColoReplicationError. With checkpoint.quiesce GuestAgent, check that the agent in the guest
-            answers. `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes a checkpoint now. If you take checkpoints only by
-            hand, silence this alert for the volume.
+            Look for Events CheckpointFailed and for the alert ColoReplicationError. With checkpoint.quiesce GuestAgent, check that the
+            QEMU guest agent responds. `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes a checkpoint now.
+            If you take checkpoints only by hand, silence this alert for the volume.
       - alert: ColoBufferNearlyFull
         expr: max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85
         for: 1m
@@ -67,10 +69,10 @@ groups:
         annotations:
           summary: "The checkpoint buffer of volume {{ $labels.namespace }}/{{ $labels.volume }} on {{ $labels.node }} is {{ $value | humanizePercentage }} full"
           description: >-
-            When the buffer is full, the last checkpoint is given up, or the secondary is detached, as buffer.onFull says.
+            When the buffer is full, the last checkpoint is discarded or the secondary is detached, depending on spec.buffer.onFull.
           runbook: >-
-            A checkpoint empties the buffer. If there is none, see ColoCheckpointTooOld. If the buffer fills again and again, use a shorter
-            checkpoint.interval or a larger buffer.sizeLimit. With buffer.medium Memory the node needs that much memory.
+            A checkpoint empties the buffer. If no checkpoints are taken, see ColoCheckpointTooOld. If the buffer fills repeatedly, use a
+            shorter checkpoint.interval or a larger buffer.sizeLimit. With buffer.medium Memory the node needs that much memory.
       - alert: ColoResyncWithoutProgress
         expr: |-
           min_over_time(colo_resync_bytes_remaining[10m]) > 0
@@ -82,9 +84,9 @@ groups:
           description: >-
             {{ $value | humanize1024 }}B remain, not less than ten minutes ago.
           runbook: >-
-            Compare colo_resync_bytes_per_second with resync.maxBytesPerSecond and with the rate at which the guest writes. If it is 0, the
-            secondary's disk or the network between the nodes does not answer: see colo_volume_connected and the alert ColoReplicationError. If a sector of
-            the only complete copy cannot be read, the condition Resyncing of the volume names it.
+            Compare colo_resync_bytes_per_second with resync.maxBytesPerSecond and with the rate at which the guest writes. If it is 0,
+            the secondary's disk or the network between the nodes does not answer: see colo_volume_connected and the alert
+            ColoReplicationError. If a sector of the only complete replica cannot be read, the condition Resyncing of the volume names it.
       - alert: ColoReplicationError
         expr: |-
           sum by (namespace, volume, node, error) (increase(colo_replication_errors_total[10m])) > 0
@@ -94,25 +96,27 @@ groups:
         annotations:
           summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }}: {{ $labels.error }} error, reported by {{ $labels.node }}"
           description: >-
-            PrimaryDisk and SecondaryDisk: the disk of {{ $labels.node }} failed. Forward: {{ $labels.node }} is healthy, but the other node or the network
-            to it failed. Backup, ActiveDisk and MakeEmpty: the checkpoint buffer on {{ $labels.node }} failed. FailoverCommit: a failover could not write
-            the buffer to the disk.
+            PrimaryDisk and SecondaryDisk: the disk of {{ $labels.node }} failed. Forward: {{ $labels.node }} is healthy, but the other
+            node or the network to it failed. Backup, ActiveDisk and MakeEmpty: the checkpoint buffer on {{ $labels.node }} failed.
+            FailoverCommit: a failover could not write the buffer to the disk.
           runbook: >-
-            The log of the agent on {{ $labels.node }} has the error (event 1404). Disk errors: check `dmesg`, SMART and the free space of the pool on that node.
-            Buffer errors: check its free memory. Forward: check the node and the agent that `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}`
-            lists as secondary. The resync begins by itself when it answers again.
+            The log of the agent on {{ $labels.node }} has the error (event 1404). Disk errors: check `dmesg`, SMART and the free space of
+            the pool on that node. Buffer errors: check its free memory. Forward: check the node and the agent that `kubectl colo status
+            -n {{ $labels.namespace }} {{ $labels.volume }}` lists as secondary. The resync starts automatically when it answers again.
       - alert: ColoCopiesDiffered
         expr: sum by (namespace, volume, node) (increase(colo_verify_different_bytes_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The two copies of volume {{ $labels.namespace }}/{{ $labels.volume }} differed"
+          summary: "The two replicas of volume {{ $labels.namespace }}/{{ $labels.volume }} differed"
           description: >-
-            Verify found {{ $value | humanize1024 }}B in blocks of the second copy that differed from the primary's on {{ $labels.node }}. These
-            blocks were copied from the primary. Something other than the agent changed one of the disks, or a disk returns wrong data.
+            Verify found {{ $value | humanize1024 }}B in blocks of the secondary that differed from the primary's on {{ $labels.node }}.
+            These blocks were copied from the primary. Something other than the agent changed one of the disks, or a disk returns wrong
+            data.
           runbook: >-
-            The agent's log on {{ $labels.node }} names the first block (event 1416). Check the disks and the memory of both nodes (`dmesg`, SMART,
-            EDAC). If the primary's disk is the faulty one, the second copy has its wrong data now: check the guest's file system. Run
-            `kubectl colo verify -n {{ $labels.namespace }} {{ $labels.volume }}` again, and replace a disk that differs again.
+            The agent's log on {{ $labels.node }} names the first block (event 1416). Check the disks and the memory of both nodes
+            (`dmesg`, SMART, EDAC). If the primary's disk is the faulty one, the secondary has its wrong data now: check the guest's file
+            system. Run `kubectl colo verify -n {{ $labels.namespace }} {{ $labels.volume }}` again, and replace a disk that differs
+            again.
       - alert: ColoFailoverFailed
         expr: |-
           max by (namespace, volume) (colo_volume_primary) == 0
@@ -122,14 +126,14 @@ groups:
         annotations:
           summary: "No node serves volume {{ $labels.namespace }}/{{ $labels.volume }}"
           description: >-
-            For a minute no agent has reported that it serves this volume. A failover was not possible, not allowed, or did not succeed; or Prometheus
-            does not reach the primary's agent (ColoAgentDown).
+            For a minute no agent has reported that it serves this volume. A failover was not possible, not allowed, or did not succeed.
+            The alert also fires if Prometheus cannot reach the primary's agent (ColoAgentDown).
           runbook: >-
-            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. If the condition Ready is True, the disk is served: see ColoAgentDown.
-            Otherwise its message says what the volume waits for. If spec.failover.policy is Manual, run
-            `kubectl colo failover -n {{ $labels.namespace }} {{ $labels.volume }}`. If the second copy is Stale or Syncing, start the old primary's node again. If
-            that is impossible, the same command with `--force --accept-data-loss UID` uses the second copy; the writes that this copy lacks are lost
-            (UID: metadata.uid). Check that the operator runs (ColoOperatorDown).
+            Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. If the condition Ready is True, the disk is
+            served: see ColoAgentDown. Otherwise its message says what the volume waits for. If spec.failover.policy is Manual, run
+            `kubectl colo failover -n {{ $labels.namespace }} {{ $labels.volume }}`. If the secondary is Stale or Syncing, start the old
+            primary's node again. If that is impossible, the same command with `--force --accept-data-loss UID` uses the secondary; the
+            writes that it lacks are lost (UID: metadata.uid). Check that the operator runs (ColoOperatorDown).
   - name: colo-processes
     rules:
       - alert: ColoAgentDown
@@ -137,23 +141,22 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "colo-agent {{ $labels.instance }} does not answer"
+          summary: "colo-agent {{ $labels.instance }} is unreachable"
           description: >-
-            Prometheus has not reached this agent for a minute. If the agent is down, volumes with policy Automatic and a copy in sync have failed over, and
-            no volume with a copy on its node is protected.
+            Prometheus has not reached this agent for a minute. If the agent is down, volumes with policy Automatic and a secondary in
+            sync have failed over, and no volume with a replica on its node is protected.
           runbook: >-
-            Run `kubectl get pods -A -o wide -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=agent`, and check the node and the log of the pod
-            with this IP. When the agent starts again, it
-            opens the replicas on its disks by itself.
+            Run `kubectl get pods -A -o wide -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=agent`, and check the
+            node and the log of the pod with this IP. When the agent starts again, it opens the replicas on its disks by itself.
       - alert: ColoOperatorDown
         expr: absent(up{job="colo-operator"} == 1)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No colo-operator answers"
+          summary: "No colo-operator is reachable"
           description: >-
-            Volumes are served and replicated, but no volume fails over, and none is created, checkpointed or resynced. The status of each volume
-            stays as it was.
+            Volumes are served and replicated, but no volume fails over, and none is created, checkpointed or resynced. The status of the
+            volumes is not updated, so PHASE may show Protected for a volume that is not.
           runbook: >-
-            Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator` and read the pods' logs. If a primary's node fails meanwhile, the failover
-            happens when an operator runs again.
+            Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator` and read the pods'
+            logs. If a primary's node fails meanwhile, the failover happens when an operator runs again.
