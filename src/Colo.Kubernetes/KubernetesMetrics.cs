@@ -2,7 +2,7 @@ using Prometheus;
 
 namespace Colo.Kubernetes;
 
-/// <summary>What every controller of the field shows, under controller-runtime's and client-go's names; in the default registry.</summary>
+/// <summary>The standard metrics of controller-runtime and client-go, in the default registry.</summary>
 internal static class KubernetesMetrics
 {
     private static readonly string[] QueueLabels = ["name"];
@@ -36,13 +36,14 @@ internal static class KubernetesMetrics
         "controller_runtime_reconcile_errors_total", "Total number of reconciliation errors per controller", ControllerLabels);
 
     public static readonly Histogram ReconcileTime = Metrics.CreateHistogram(
-        "controller_runtime_reconcile_time_seconds", "Length of time per reconciliation per controller", ControllerLabels, ReconcileSeconds);
+        "controller_runtime_reconcile_time_seconds", "Length of time per reconciliation per controller",
+        ControllerLabels, ReconcileSeconds);
 
     public static readonly Gauge ActiveWorkers = Metrics.CreateGauge(
         "controller_runtime_active_workers", "Number of currently used workers per controller", ControllerLabels);
 
     public static readonly Gauge Leader = Metrics.CreateGauge(
-        "leader_election_master_status", "1 where this process leads, 0 where it waits", QueueLabels);
+        "leader_election_master_status", "1 if this process is the leader, otherwise 0", QueueLabels);
 
     public static readonly Counter Requests = Metrics.CreateCounter(
         "rest_client_requests_total", "Number of HTTP requests, partitioned by status code and method", "code", "method");

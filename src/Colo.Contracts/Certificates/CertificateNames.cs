@@ -3,10 +3,9 @@ using System.Security.Cryptography.X509Certificates;
 namespace Colo.Contracts;
 
 /// <summary>
-/// What the DNS names of a verified certificate say of its holder. Its common name says nothing. The operator has exactly one name. For agents
-/// and guests, a role alone (<c>colo-agent</c>) is any holder of that role. A subject in front of it (<c>node-a.colo-agent</c>,
-/// <c>disk.namespace.colo-guest</c>) is that one alone. If a certificate names subjects, its bare role counts for nothing, so that one issued for
-/// a node never passes for another's.
+/// Authorizes the holder of a verified certificate by its DNS names. The common name is ignored. A bare role (<c>colo-agent</c>) stands
+/// for any holder of that role. A subject before the role (<c>node-a.colo-agent</c>) stands only for that subject. If a certificate names
+/// subjects, its bare role is ignored, so that one node can never pose as another.
 /// </summary>
 public static class CertificateNames
 {
@@ -19,22 +18,23 @@ public static class CertificateNames
     /// <summary>A guest over TCP; its subject is NAME.NAMESPACE of its volume.</summary>
     public const string Guest = "colo-guest";
 
-    /// <summary>Any name will do: who belongs here is the authority's word alone.</summary>
+    /// <summary>Accepts every certificate of the CA.</summary>
     public const string Any = "*";
 
     /// <summary>id-kp-clientAuth (RFC 5280, 4.2.1.12).</summary>
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
-    /// <summary>Why the holder may not call agents; null if it may. The name must match exactly: an issuer may let its users choose what stands in
-    /// front of a name.</summary>
-    /// <param name="certificate">Already verified against an authority.</param>
+    /// <summary>
+    /// Returns why the holder may not call agents, or null if it may. The name must match exactly, because an issuer may let its users
+    /// choose a prefix.
+    /// </summary>
     /// <param name="names">DNS names, or <see cref="Any"/>.</param>
     public static string? RefusalOfOperator(X509Certificate2 certificate, IReadOnlyCollection<string> names)
     {
         string[] shown = [.. Of(certificate)];
         if (!names.Contains(Any, StringComparer.Ordinal) && !shown.Intersect(names, StringComparer.OrdinalIgnoreCase).Any())
         {
-            return $"{IsFor(shown)}; needed is {string.Join(" or ", names)}";
+            return $"{IsFor(shown)}, but must be for {string.Join(" or ", names)}";
         }
 
         return certificate.Extensions.OfType<X509EnhancedKeyUsageExtension>().Any(e => e.EnhancedKeyUsages[ClientAuthentication] is not null)
@@ -42,10 +42,9 @@ public static class CertificateNames
             : "its certificate is not for client authentication (extended key usage)";
     }
 
-    /// <summary>Why the holder is not <paramref name="subject"/> in one of <paramref name="roles"/>; null where it is.</summary>
-    /// <param name="certificate">Already verified against an authority.</param>
+    /// <summary>Returns why the holder is not <paramref name="subject"/> in one of the roles, or null if it is.</summary>
     /// <param name="roles">DNS names, or <see cref="Any"/>.</param>
-    /// <param name="subject">Null: which one does not matter here.</param>
+    /// <param name="subject">Null accepts any subject.</param>
     /// <param name="subjectRequired">A bare role is not enough.</param>
     public static string? Refusal(
         X509Certificate2 certificate, IReadOnlyCollection<string> roles, string? subject = null, bool subjectRequired = false)
@@ -60,12 +59,12 @@ public static class CertificateNames
         bool holds = subjects.Length > 0
             ? subject is null || subjects.Contains(subject, StringComparer.OrdinalIgnoreCase)
             : !subjectRequired && names.Intersect(roles, StringComparer.OrdinalIgnoreCase).Any();
-        return holds ? null : $"{IsFor(names)}; needed is {Needed(roles, subject, subjectRequired)}";
+        return holds ? null : $"{IsFor(names)}, but must be for {Needed(roles, subject, subjectRequired)}";
     }
 
-    /// <summary>Whether it is for certain subjects of these roles only.</summary>
+    /// <summary>Whether the certificate is limited to certain subjects of these roles.</summary>
     public static bool NamesSubject(X509Certificate2 certificate, IReadOnlyCollection<string> roles) =>
-        !roles.Contains(Any, StringComparer.Ordinal) && Of(certificate).ToArray() is var names && roles.Any(role => SubjectsOf(names, role).Any());
+        !roles.Contains(Any, StringComparer.Ordinal) && roles.Any(role => SubjectsOf(Of(certificate), role).Any());
 
     private static IEnumerable<string> Of(X509Certificate2 certificate) =>
         certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().SelectMany(e => e.EnumerateDnsNames());

@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Colo.Contracts;
 
-/// <summary>A program's own certificate with its key and its intermediates, and the authorities that its peers must be signed by.</summary>
+/// <summary>A program's certificate with its key and intermediates, and the CAs that it trusts.</summary>
 public sealed class CertificateSet
 {
     private CertificateSet(X509Certificate2 leaf, X509Certificate2Collection intermediates, X509Certificate2Collection authorities)
@@ -24,7 +24,7 @@ public sealed class CertificateSet
 
     public DateTime NotAfter => Leaf.NotAfter.ToUniversalTime();
 
-    /// <exception cref="CryptographicException">One of the texts is not what it should be, or the key does not belong to the certificate.</exception>
+    /// <exception cref="CryptographicException">A PEM text is invalid, or the key does not match the certificate.</exception>
     public static CertificateSet Parse(string certificatePem, string keyPem, string authorityPem)
     {
         X509Certificate2Collection chain = [];
@@ -36,8 +36,7 @@ public sealed class CertificateSet
             : throw new CryptographicException("the authority's file holds no certificate");
     }
 
-    /// <summary>Why a certificate is not trusted: "valid from ... to ..., not now", or "not of the authority that is trusted here". Null: it is trusted.</summary>
-    /// <param name="certificate">Of a peer, or this program's own.</param>
+    /// <summary>Returns why the certificate is not trusted, as words that follow "the certificate is". Null if it is trusted.</summary>
     /// <param name="sentAlong">Intermediates that the peer sent.</param>
     public string? Distrust(X509Certificate2 certificate, X509Certificate2Collection? sentAlong = null)
     {
@@ -55,6 +54,6 @@ public sealed class CertificateSet
         X509ChainStatusFlags flags = chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, (all, s) => all | s.Status);
         return flags == X509ChainStatusFlags.NotTimeValid
             ? $"valid from {certificate.NotBefore.ToUniversalTime():u} to {certificate.NotAfter.ToUniversalTime():u}, not now"
-            : $"not of the authority that is trusted here, but issued by {certificate.Issuer} ({flags})";
+            : $"not signed by a trusted CA, but by {certificate.Issuer} ({flags})";
     }
 }

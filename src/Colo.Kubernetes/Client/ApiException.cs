@@ -1,46 +1,45 @@
 namespace Colo.Kubernetes;
 
-/// <summary>What a refusal or a silence of the API server means to the caller.</summary>
 public enum ApiErrorKind
 {
-    /// <summary>No answer: no connection, a broken one, or none in time. Whether a write took effect is not known.</summary>
+    /// <summary>The connection failed or timed out. A write may or may not have been applied.</summary>
     Unreachable,
 
-    /// <summary>The server answers that it cannot now (5xx, 504): ask again.</summary>
+    /// <summary>408 or 5xx. Retry.</summary>
     Unavailable,
 
-    /// <summary>429: ask again, later.</summary>
+    /// <summary>429. Retry later.</summary>
     TooManyRequests,
 
     NotFound,
 
-    /// <summary>409: another wrote since what we read.</summary>
+    /// <summary>409. The object has changed since it was read.</summary>
     Conflict,
 
     /// <summary>409 with reason AlreadyExists.</summary>
     AlreadyExists,
 
-    /// <summary>422: validation refused the object, or a JSON patch's test failed.</summary>
+    /// <summary>422. Validation or a test of a JSON patch failed.</summary>
     Invalid,
 
-    /// <summary>410: that resource version is compacted away; list again.</summary>
+    /// <summary>410. The resource version was compacted. List again.</summary>
     Expired,
 
     Unauthorized,
 
     Forbidden,
 
-    /// <summary>Another 4xx: asking again brings the same.</summary>
+    /// <summary>Any other 4xx. A retry would fail too.</summary>
     Rejected,
 
-    /// <summary>The answer is longer than the caller takes.</summary>
+    /// <summary>The response exceeds the caller's size limit.</summary>
     TooLong,
 
-    /// <summary>The answer is not what the API promises.</summary>
+    /// <summary>The response cannot be parsed.</summary>
     Malformed,
 }
 
-/// <summary>The API server refused, or did not answer. Cancellation by the caller is never one of these.</summary>
+/// <summary>The API server rejected a request or did not respond. Cancellation by the caller never throws this.</summary>
 public sealed class ApiException : IOException
 {
     public ApiException(ApiErrorKind kind, string message, int? statusCode = null, string? reason = null, Exception? inner = null)
@@ -53,16 +52,15 @@ public sealed class ApiException : IOException
 
     public ApiErrorKind Kind { get; }
 
-    /// <summary>HTTP status, or the code of the ERROR event of a watch; null where nothing answered.</summary>
+    /// <summary>The HTTP status, or the code of a watch's ERROR event. Null if there was no response.</summary>
     public int? StatusCode { get; }
 
     /// <summary>The Status object's machine-readable reason, e.g. AlreadyExists.</summary>
     public string? Reason { get; }
 
-    /// <summary>What the server asked to wait, where it did.</summary>
     public TimeSpan? RetryAfter { get; init; }
 
-    /// <summary>The same request may succeed later without anyone changing anything.</summary>
+    /// <summary>A retry of the same request may succeed.</summary>
     public bool IsTransient => Kind is ApiErrorKind.Unreachable or ApiErrorKind.Unavailable or ApiErrorKind.TooManyRequests;
 
     internal static ApiErrorKind KindOf(int status, string? reason) => status switch

@@ -6,10 +6,7 @@ using k8s;
 
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// Requests of the API server as bytes over the connection, credentials and trust of one client. An answer that is no success, or no
-/// answer within its bound, is an <see cref="ApiException"/>.
-/// </summary>
+/// <summary>Sends raw requests with the connection and credentials of one client. Failures throw <see cref="ApiException"/>.</summary>
 internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
 {
     /// <summary>The body of an error is one Status object.</summary>
@@ -20,7 +17,7 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         Assembly.GetEntryAssembly()?.GetName().Name ?? "unknown", Assembly.GetEntryAssembly()?.GetName().Version?.ToString() ?? "0");
 
     private readonly k8s.Kubernetes client = client as k8s.Kubernetes
-        ?? throw new ArgumentException("needs a client that is k8s.Kubernetes: it brings the connection", nameof(client));
+        ?? throw new ArgumentException("must be a k8s.Kubernetes, which provides the HttpClient", nameof(client));
 
     public async Task<ResponseBody> ReadAsync(
         HttpMethod method, string path, HttpContent? content, TimeSpan timeout, int maxBytes, CancellationToken token)
@@ -32,13 +29,13 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
             using HttpResponseMessage response = await SendAsync(method, path, content, either.Token);
             return await ResponseBody.ReadAsync(response, maxBytes, either.Token);
         }
-        catch (Exception e) when (IsSilence(e, token))
+        catch (Exception e) when (IsTransportFailure(e, token))
         {
-            throw Silence(method, path, e);
+            throw Unreachable(method, path, e);
         }
     }
 
-    /// <summary>Opens a response whose body comes over time: bounded until the headers are there, then by its reader.</summary>
+    /// <summary>Opens a streaming response. The timeout covers only the headers.</summary>
     public async Task<HttpResponseMessage> OpenAsync(string path, TimeSpan timeout, CancellationToken token)
     {
         using CancellationTokenSource limit = new(timeout, time);
@@ -47,23 +44,23 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         {
             return await SendAsync(HttpMethod.Get, path, null, either.Token);
         }
-        catch (Exception e) when (IsSilence(e, token))
+        catch (Exception e) when (IsTransportFailure(e, token))
         {
-            throw Silence(HttpMethod.Get, path, e);
+            throw Unreachable(HttpMethod.Get, path, e);
         }
     }
 
-    /// <summary>What the transport throws where nobody answers; our own bound shows as a cancellation that the caller did not ask for.</summary>
-    public static bool IsSilence(Exception e, CancellationToken callers) =>
+    /// <summary>Our own timeout counts too. It appears as a cancellation that the caller did not request.</summary>
+    public static bool IsTransportFailure(Exception e, CancellationToken callers) =>
         e is not ApiException
         && (e is HttpRequestException or IOException or ObjectDisposedException
             || (e is OperationCanceledException && !callers.IsCancellationRequested));
 
-    private static ApiException Silence(HttpMethod method, string path, Exception cause) =>
+    private static ApiException Unreachable(HttpMethod method, string path, Exception cause) =>
         new(ApiErrorKind.Unreachable, $"no answer to {method} {path}: {Innermost(cause)}", inner: cause);
 
     private static string Innermost(Exception cause) =>
-        cause is OperationCanceledException ? "not within its bound" : cause.GetBaseException().Message;
+        cause is OperationCanceledException ? "timed out" : cause.GetBaseException().Message;
 
     private async Task<HttpResponseMessage> SendAsync(HttpMethod method, string path, HttpContent? content, CancellationToken token)
     {
@@ -98,15 +95,15 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         using ResponseBody body = await ResponseBody.ReadAsync(response, MaxErrorBytes, token);
         int code = (int)response.StatusCode;
         ApiStatus status = ApiStatus.Parse(body.Span);
-        string said = status.Message ?? response.ReasonPhrase ?? string.Empty;
-        return new ApiException(ApiException.KindOf(code, status.Reason), $"{method} {path}: {code} {said}", code, status.Reason)
+        string message = status.Message ?? response.ReasonPhrase ?? string.Empty;
+        return new ApiException(ApiException.KindOf(code, status.Reason), $"{method} {path}: {code} {message}", code, status.Reason)
         {
             RetryAfter = response.Headers.RetryAfter?.Delta ?? status.RetryAfter,
         };
     }
 }
 
-/// <summary>The part of metav1.Status that says what went wrong; empty where the bytes are something else (a proxy's page).</summary>
+/// <summary>The error fields of metav1.Status. They are null if the body is something else, such as a proxy's error page.</summary>
 internal readonly record struct ApiStatus(int? Code, string? Reason, string? Message, TimeSpan? RetryAfter)
 {
     public static ApiStatus Parse(ReadOnlySpan<byte> json)

@@ -1,7 +1,6 @@
 namespace Colo.Kubernetes;
 
-/// <summary>Delays that double up to a cap, each a random one between its half and its whole: many that failed together do not come back
-/// together.</summary>
+/// <summary>Exponential backoff with jitter, so that clients that failed together do not retry together.</summary>
 internal sealed class Backoff(TimeSpan min, TimeSpan max)
 {
     private int failures;

@@ -10,11 +10,13 @@ internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> 
     /// <summary>4,000 objects of 8 KiB. A page that is longer is read in smaller ones. The largest object in etcd has 1.5 MiB.</summary>
     private const int MaxPageBytes = 32 << 20;
 
-    /// <summary>If a list without pages is too long.</summary>
+    /// <summary>The page size to fall back to if an unpaged list is too long.</summary>
     private const int LargestPage = 500;
 
-    /// <summary>A consistent list (never of a cache that may lag), in pages. Where the pages' version expires in between, read once
-    /// more without pages: slower for the server, but it cannot expire.</summary>
+    /// <summary>
+    /// Reads a consistent list in pages. If the resource version expires between pages, it retries without paging. That costs the server
+    /// more, but cannot expire.
+    /// </summary>
     public async Task<ResourceList<T>> ListAsync(int pageSize, TimeSpan timeout, CancellationToken token)
     {
         try

@@ -2,14 +2,10 @@ using k8s;
 
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// Makes the client that all of a process shares: one that counts its requests (rest_client_requests_total) and notices a dead connection
-/// in seconds rather than minutes, so that a request after a partition is not sent into the same silence.
-/// </summary>
+/// <summary>Creates a client that counts its requests and detects a dead connection within seconds instead of minutes.</summary>
 public static class KubernetesConnection
 {
-    /// <summary>The kubeconfig named; else, inside a pod, its service account (token re-read as it rotates); else $KUBECONFIG, else
-    /// ~/.kube/config.</summary>
+    /// <summary>Tries the given kubeconfig, the pod's service account, $KUBECONFIG and ~/.kube/config, in this order.</summary>
     public static KubernetesClientConfiguration FindConfiguration(string? kubeconfig = null, string? context = null)
     {
         if (kubeconfig is null && context is null && KubernetesClientConfiguration.IsInCluster())

@@ -28,7 +28,7 @@ internal sealed class ListPage<T>
         }
         catch (JsonException e)
         {
-            throw new ApiException(ApiErrorKind.Malformed, $"the list of {type.Plural} is not what the API promises: {e.Message}", inner: e);
+            throw new ApiException(ApiErrorKind.Malformed, $"the list of {type.Plural} is malformed: {e.Message}", inner: e);
         }
 
         if (page.ResourceVersion.Length == 0)

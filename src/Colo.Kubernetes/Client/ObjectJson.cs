@@ -6,14 +6,16 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Objects out of UTF-8 bytes, without a string in between.</summary>
+/// <summary>Parses objects directly from UTF-8 bytes.</summary>
 internal static class ObjectJson
 {
-    /// <summary>The client library's own options, because its converters of times and quantities are not public otherwise. Managed fields are skipped: nothing
-    /// here uses them, and everybody who may change an object can fill them.</summary>
+    /// <summary>
+    /// The client library's options, because its converters for times and quantities are not public. managedFields are skipped, because
+    /// they are not needed and any user who may edit an object can inflate them.
+    /// </summary>
     public static readonly JsonSerializerOptions Options = OptionsOfTheClient();
 
-    /// <summary>Everybody who may change an object can nest it deeper than .NET reads by default. That must not hide the objects beside it.</summary>
+    /// <summary>A user can nest an object deeper than .NET's default limit. That must not break the rest of a list.</summary>
     public static Utf8JsonReader Open(ReadOnlySpan<byte> json) => new(json, new JsonReaderOptions { MaxDepth = int.MaxValue });
 
     public static Resource<T> Read<T>(ReadOnlySpan<byte> json, ResourceType<T> type)
@@ -28,7 +30,7 @@ internal static class ObjectJson
         return new Resource<T>(metadata, value);
     }
 
-    /// <summary>False for an object that is no <typeparamref name="T"/>. Only what is no JSON throws.</summary>
+    /// <summary>Returns false if the object is not a valid <typeparamref name="T"/>. Throws only for invalid JSON.</summary>
     public static bool TryRead<T>(
         ReadOnlySpan<byte> json, ResourceType<T> type, [NotNullWhen(true)] out Resource<T>? resource, out UnreadableObject unreadable)
     {
@@ -38,7 +40,8 @@ internal static class ObjectJson
             if (json.Length > type.MaxObjectBytes && json.Length - ManagedBytes(json) is var bytes && bytes > type.MaxObjectBytes)
             {
                 throw new JsonException(
-                    $"the object has {bytes >> 10} KiB, and at most {type.MaxObjectBytes >> 10} KiB are allowed: remove labels, annotations or finalizers");
+                    $"the object has {bytes >> 10} KiB, and at most {type.MaxObjectBytes >> 10} KiB are allowed: "
+                    + "remove labels, annotations or finalizers");
             }
 
             resource = Read(json, type);
@@ -46,14 +49,14 @@ internal static class ObjectJson
         }
         catch (Exception e) when (e is not (OutOfMemoryException or ApiException))
         {
-            // Converters and constructors of T refuse in their own ways; one bad object must not hide the others.
+            // Converters and constructors of T may throw anything. One bad object must not hide the others.
             resource = null;
             unreadable = new UnreadableObject(ReadIdentity(json), e.Message);
             return false;
         }
     }
 
-    /// <summary>Name, namespace, UID and version of any object, whatever else it holds. What is missing is empty.</summary>
+    /// <summary>Reads name, namespace, UID and version, even if the rest of the object is invalid.</summary>
     public static V1ObjectMeta ReadIdentity(ReadOnlySpan<byte> json)
     {
         V1ObjectMeta identity = new() { Name = "", ResourceVersion = "" };
@@ -89,7 +92,6 @@ internal static class ObjectJson
         return identity;
     }
 
-    /// <summary>The length of the managed fields, which are skipped.</summary>
     private static long ManagedBytes(ReadOnlySpan<byte> json)
     {
         Utf8JsonReader reader = Open(json);

@@ -2,11 +2,7 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// An object as the API server gave it at one resource version. Shared by all who read the cache: nobody changes it.
-/// <paramref name="metadata"/> is parsed apart from <paramref name="value"/>, without managedFields (most of an object's bytes, and of no
-/// use to a controller).
-/// </summary>
+/// <summary>An object at one resource version, without managedFields. All readers of a cache share it, so do not modify it.</summary>
 public sealed class Resource<T>(V1ObjectMeta metadata, T value)
 {
     public V1ObjectMeta Metadata { get; } = metadata;
@@ -22,9 +18,8 @@ public sealed class Resource<T>(V1ObjectMeta metadata, T value)
     public bool IsBeingDeleted => Metadata.DeletionTimestamp is not null;
 }
 
-/// <summary>A whole list, all of one resource version.</summary>
 public sealed record ResourceList<T>(IReadOnlyList<Resource<T>> Items, string ResourceVersion)
 {
-    /// <summary>Objects that the server holds and that are no <typeparamref name="T"/>.</summary>
+    /// <summary>Objects that could not be parsed as <typeparamref name="T"/>.</summary>
     public IReadOnlyList<UnreadableObject> Unreadable { get; init; } = [];
 }

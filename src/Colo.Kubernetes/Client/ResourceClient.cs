@@ -8,7 +8,6 @@ using k8s;
 
 namespace Colo.Kubernetes;
 
-/// <summary>What of a collection is asked for; everything where nothing is said.</summary>
 public sealed record ListOptions
 {
     /// <summary>Null or empty: all namespaces.</summary>
@@ -19,26 +18,15 @@ public sealed record ListOptions
     public string? FieldSelector { get; init; }
 }
 
-/// <summary>A deletion takes place only where these still hold.</summary>
-public sealed record DeleteOptions
-{
-    public string? Uid { get; init; }
-
-    public string? ResourceVersion { get; init; }
-
-    /// <summary>Background, Foreground or Orphan; null: the server's default.</summary>
-    public string? PropagationPolicy { get; init; }
-}
-
 /// <summary>
-/// Reads and writes objects of one type, each call one request (a list: one a page), each bounded in time. Every failure is an
-/// <see cref="ApiException"/>; nothing is retried here, for only the caller knows whether its write is still right.
+/// Reads and writes objects of one type. Failures throw <see cref="ApiException"/>. The client never retries, because only the caller
+/// knows whether its write is still valid.
 /// </summary>
 public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, TimeProvider? time = null)
 {
     private const int PageSize = 500;
 
-    /// <summary>Above etcd's limit of one object; an answer beyond is not one object.</summary>
+    /// <summary>Well above etcd's limit for one object.</summary>
     private const int MaxObjectBytes = 8 << 20;
 
     private static readonly JsonSerializerOptions WithoutEscapes = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -47,17 +35,13 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
 
     public ResourceType<T> Type { get; } = type;
 
-    /// <summary>Bound of each request.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(15);
-
-    /// <summary>Named in managedFields as who wrote; null: the server derives it from the user agent.</summary>
-    public string? FieldManager { get; init; }
 
     /// <summary>A linearizable read. Throws <see cref="ApiErrorKind.NotFound"/>.</summary>
     public Task<Resource<T>> GetAsync(ObjectKey key, CancellationToken token) =>
         SendAsync(HttpMethod.Get, Type.ObjectPath(key), null, token);
 
-    /// <summary>As <see cref="GetAsync"/>, null where there is no such object.</summary>
+    /// <summary>Like <see cref="GetAsync"/>, but returns null if the object does not exist.</summary>
     public async Task<Resource<T>?> FindAsync(ObjectKey key, CancellationToken token)
     {
         try
@@ -74,9 +58,12 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<ResourceList<T>> ListAsync(ListOptions options, CancellationToken token) =>
         new CollectionReader<T>(requests, Type, options).ListAsync(PageSize, RequestTimeout, token);
 
-    /// <summary>The readable objects of the collection. Only one page of them is in memory at a time. Throws <see cref="ApiErrorKind.Expired"/> if
-    /// the caller takes longer than the server keeps the version of the first page (about five minutes).</summary>
-    public async IAsyncEnumerable<Resource<T>> EnumerateAsync(ListOptions options, int pageSize, [EnumeratorCancellation] CancellationToken token)
+    /// <summary>
+    /// Yields the readable objects and keeps only one page in memory. Throws <see cref="ApiErrorKind.Expired"/> if the enumeration
+    /// outlasts the resource version of the first page (about five minutes).
+    /// </summary>
+    public async IAsyncEnumerable<Resource<T>> EnumerateAsync(
+        ListOptions options, int pageSize, [EnumeratorCancellation] CancellationToken token)
     {
         await foreach (ListPage<T> page in new CollectionReader<T>(requests, Type, options).PagesAsync(pageSize, RequestTimeout, token))
         {
@@ -87,34 +74,27 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
-    /// <summary>Creates <paramref name="document"/> (with its apiVersion, kind and metadata) in that namespace.</summary>
     public Task<Resource<T>> CreateAsync(string? inNamespace, JsonNode document, CancellationToken token) =>
-        SendAsync(HttpMethod.Post, Manager(Type.CollectionPath(inNamespace)), Json(document, "application/json"), token);
+        SendAsync(HttpMethod.Post, Type.CollectionPath(inNamespace), Json(document, "application/json"), token);
 
-    /// <summary>Puts the whole object; with a metadata.resourceVersion in it, only where that is still the latest.</summary>
+    /// <summary>A metadata.resourceVersion in the document makes the write conditional.</summary>
     public Task<Resource<T>> ReplaceAsync(ObjectKey key, JsonNode document, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Put, Manager(Type.ObjectPath(key, subresource)), Json(document, "application/json"), token);
+        SendAsync(HttpMethod.Put, Type.ObjectPath(key, subresource), Json(document, "application/json"), token);
 
     /// <summary>RFC 7396. A metadata.resourceVersion in it makes it conditional.</summary>
     public Task<Resource<T>> MergePatchAsync(ObjectKey key, JsonNode patch, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Patch, Manager(Type.ObjectPath(key, subresource)), Json(patch, "application/merge-patch+json"), token);
+        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/merge-patch+json"), token);
 
     /// <summary>RFC 6902; a failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
-        SendAsync(HttpMethod.Patch, Manager(Type.ObjectPath(key, subresource)), Json(patch, "application/json-patch+json"), token);
+        SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/json-patch+json"), token);
 
-    /// <summary>Server-side apply: creates or changes; needs <see cref="FieldManager"/>.</summary>
-    public Task<Resource<T>> ApplyAsync(ObjectKey key, JsonNode document, bool force, CancellationToken token)
+    /// <summary>Requests deletion, only of the object with <paramref name="uid"/> if that is given. False if there is no object.</summary>
+    public async Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token)
     {
-        _ = FieldManager ?? throw new InvalidOperationException("server-side apply needs a FieldManager");
-        string path = Manager(Type.ObjectPath(key)) + (force ? "&force=true" : string.Empty);
-        return SendAsync(HttpMethod.Patch, path, Json(document, "application/apply-patch+yaml"), token);
-    }
-
-    /// <summary>Asks for deletion; finalizers may hold the object for long. True where it was there.</summary>
-    public async Task<bool> DeleteAsync(ObjectKey key, DeleteOptions? options, CancellationToken token)
-    {
-        using HttpContent content = Json(DeletionDocument(options), "application/json");
+        JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions" };
+        options["preconditions"] = new JsonObject { ["uid"] = uid };
+        using HttpContent content = Json(options, "application/json");
         try
         {
             using ResponseBody body =
@@ -143,9 +123,7 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
-    private string Manager(string path) => FieldManager is null ? path : $"{path}?fieldManager={Uri.EscapeDataString(FieldManager)}";
-
-    /// <summary>Escapes as the API server does: it compares a string in a patch's "test" with its own text, byte by byte.</summary>
+    /// <summary>Escapes like the API server, which compares strings in a patch's "test" byte by byte.</summary>
     private static ByteArrayContent Json(JsonNode document, string mediaType)
     {
         string text = document.ToJsonString(WithoutEscapes)
@@ -155,32 +133,5 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         ByteArrayContent content = new(Encoding.UTF8.GetBytes(text));
         content.Headers.ContentType = new MediaTypeHeaderValue(mediaType);
         return content;
-    }
-
-    private static JsonObject DeletionDocument(DeleteOptions? options)
-    {
-        JsonObject document = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions" };
-        if (options?.PropagationPolicy is { } policy)
-        {
-            document["propagationPolicy"] = policy;
-        }
-
-        JsonObject preconditions = [];
-        if (options?.Uid is { } uid)
-        {
-            preconditions["uid"] = uid;
-        }
-
-        if (options?.ResourceVersion is { } version)
-        {
-            preconditions["resourceVersion"] = version;
-        }
-
-        if (preconditions.Count > 0)
-        {
-            document["preconditions"] = preconditions;
-        }
-
-        return document;
     }
 }

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Colo.Kubernetes;
 
-/// <summary>A whole body in a rented array; disposing it gives the array back.</summary>
+/// <summary>A complete response body in a pooled array.</summary>
 internal sealed class ResponseBody : IDisposable
 {
     private const int FirstBytes = 16 * 1024;
@@ -14,7 +14,6 @@ internal sealed class ResponseBody : IDisposable
 
     public ReadOnlySpan<byte> Span => buffer.AsSpan(0, length);
 
-    /// <summary>A body above <paramref name="maxBytes"/> is refused before it is held.</summary>
     public static async Task<ResponseBody> ReadAsync(HttpResponseMessage response, int maxBytes, CancellationToken token)
     {
         long announced = response.Content.Headers.ContentLength ?? FirstBytes;

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Counts requests by code and method, and sets the connection's patience before the first of them.</summary>
+/// <summary>Counts requests by code and method. Sets the connection's timeouts before the first request.</summary>
 internal sealed class RestClientHandler : DelegatingHandler
 {
     private static readonly TimeSpan PingDelay = TimeSpan.FromSeconds(5);
@@ -31,8 +31,10 @@ internal sealed class RestClientHandler : DelegatingHandler
 
     private static void Count(string code, string method) => KubernetesMetrics.Requests.WithLabels(code, method).Inc();
 
-    /// <summary>Of HTTP/2 only a ping tells that the other side is gone: a cancelled request leaves its connection in use, and the
-    /// client's own default asks after three minutes.</summary>
+    /// <summary>
+    /// With HTTP/2, only a ping detects a dead peer, because a cancelled request leaves its connection in use. By default the client
+    /// pings only after three minutes.
+    /// </summary>
     private void Tune()
     {
         lock (guard)

@@ -2,12 +2,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// Works a queue off with some workers. What a reconcile throws is counted, logged and tried again with backoff; no failure ends a worker.
-/// </summary>
+/// <summary>Runs workers that reconcile the keys of a queue. A failed reconcile is logged and retried with backoff.</summary>
 public sealed class Controller(WorkQueue queue, IReconciler reconciler, ControllerOptions options, TimeProvider time, ILogger log)
 {
-    /// <summary>Until cancelled; returns when no reconcile runs any more.</summary>
+    /// <summary>Runs until cancelled, then waits for the running reconciles.</summary>
     public Task RunAsync(CancellationToken token)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(options.Workers, 1);
@@ -49,7 +47,7 @@ public sealed class Controller(WorkQueue queue, IReconciler reconciler, Controll
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            // The process ends; whoever leads next begins from what is the case.
+            // The process is stopping. The next leader starts from the current state.
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {

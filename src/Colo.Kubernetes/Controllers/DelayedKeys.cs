@@ -1,12 +1,12 @@
 namespace Colo.Kubernetes;
 
-/// <summary>Keys that become due at a time, each at the earliest that was asked for; one timer for all of them.</summary>
+/// <summary>Schedules keys on one timer. If a key is scheduled twice, the earlier time applies.</summary>
 internal sealed class DelayedKeys : IDisposable
 {
-    /// <summary>Superseded entries are swept out when there are more of them than keys, and some.</summary>
+    /// <summary>Superseded entries are removed if they outnumber the keys by more than this.</summary>
     private const int SlackEntries = 64;
 
-    /// <summary>Timers end at some weeks; one that fires before its key is due is set again.</summary>
+    /// <summary>A timer cannot run for more than a few weeks. If it fires early, it is set again.</summary>
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(1);
 
     private readonly TimeProvider time;
@@ -15,7 +15,7 @@ internal sealed class DelayedKeys : IDisposable
     private readonly Lock guard = new();
     private readonly Dictionary<ObjectKey, long> dueAt = [];
 
-    /// <summary>May hold entries that an earlier one superseded: only the one that dueAt names counts.</summary>
+    /// <summary>May contain superseded entries. Only the time in dueAt is valid.</summary>
     private readonly PriorityQueue<ObjectKey, long> order = new();
 
     public DelayedKeys(TimeProvider time, Action<ObjectKey> due)
@@ -47,7 +47,7 @@ internal sealed class DelayedKeys : IDisposable
 
     private void Fire()
     {
-        List<ObjectKey> ripe = [];
+        List<ObjectKey> dueKeys = [];
         lock (guard)
         {
             long now = time.GetTimestamp();
@@ -57,22 +57,23 @@ internal sealed class DelayedKeys : IDisposable
                 if (dueAt.TryGetValue(key, out long current) && current == at)
                 {
                     dueAt.Remove(key);
-                    ripe.Add(key);
+                    dueKeys.Add(key);
                 }
             }
 
             Arm(now);
         }
 
-        ripe.ForEach(due);
+        dueKeys.ForEach(due);
     }
 
     private void Arm(long now)
     {
         if (order.TryPeek(out _, out long first))
         {
-            // A timer counts whole milliseconds; one that fired too early would only be set again.
-            double milliseconds = Math.Clamp(Math.Ceiling(time.GetElapsedTime(now, first).TotalMilliseconds), 0, LongestTimer.TotalMilliseconds);
+            // Round up, because a timer counts whole milliseconds.
+            double milliseconds =
+                Math.Clamp(Math.Ceiling(time.GetElapsedTime(now, first).TotalMilliseconds), 0, LongestTimer.TotalMilliseconds);
             timer.Change(TimeSpan.FromMilliseconds(milliseconds), Timeout.InfiniteTimeSpan);
         }
     }

@@ -3,8 +3,8 @@ using System.Threading.Channels;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Keys that wait for work. A key is in it once however often it is added; it is never handed out while somebody works on it; added
-/// meanwhile, it is handed out once more after <see cref="Done"/>. Holds keys, never objects: who works reads the latest.
+/// A queue of keys without duplicates, like client-go's workqueue. Only one worker holds a key at a time. A key that is added while a
+/// worker holds it is queued again after <see cref="Done"/>.
 /// </summary>
 public sealed class WorkQueue : IDisposable
 {
@@ -12,11 +12,11 @@ public sealed class WorkQueue : IDisposable
     private readonly TimeProvider time;
     private readonly Lock guard = new();
 
-    /// <summary>Keys to hand out, each once: whoever writes here has seen that the key is neither in it nor being worked on.</summary>
+    /// <summary>Pending keys that no worker holds.</summary>
     private readonly Channel<ObjectKey> ready = Channel.CreateUnbounded<ObjectKey>();
 
-    /// <summary>Keys that somebody asked for and nobody took since, with the time of the first asking.</summary>
-    private readonly Dictionary<ObjectKey, long> asked = [];
+    /// <summary>Keys that were added and not taken yet, with the time of the first add.</summary>
+    private readonly Dictionary<ObjectKey, long> pending = [];
 
     /// <summary>Keys being worked on, with the time they were taken.</summary>
     private readonly Dictionary<ObjectKey, long> taken = [];
@@ -41,7 +41,7 @@ public sealed class WorkQueue : IDisposable
     {
         lock (guard)
         {
-            if (!asked.TryAdd(key, time.GetTimestamp()))
+            if (!pending.TryAdd(key, time.GetTimestamp()))
             {
                 return;
             }
@@ -54,7 +54,7 @@ public sealed class WorkQueue : IDisposable
         }
     }
 
-    /// <summary>Adds the key after that time; where it waits already, the earlier of the two counts.</summary>
+    /// <summary>If the key is already scheduled, the earlier time applies.</summary>
     public void AddAfter(ObjectKey key, TimeSpan delay)
     {
         if (delay <= TimeSpan.Zero)
@@ -77,11 +77,12 @@ public sealed class WorkQueue : IDisposable
         }
 
         KubernetesMetrics.QueueRetries.WithLabels(Name).Inc();
-        double whole = Math.Min(options.MaxDelay.TotalMilliseconds, options.BaseDelay.TotalMilliseconds * Math.Pow(2, Math.Min(before, 40)));
+        double whole =
+            Math.Min(options.MaxDelay.TotalMilliseconds, options.BaseDelay.TotalMilliseconds * Math.Pow(2, Math.Min(before, 40)));
         delayed.Add(key, TimeSpan.FromMilliseconds(whole * (1 + (options.Jitter * Random.Shared.NextDouble()))));
     }
 
-    /// <summary>The key succeeded: its backoff begins anew.</summary>
+    /// <summary>Resets the backoff of the key.</summary>
     public void Forget(ObjectKey key)
     {
         lock (guard)
@@ -99,14 +100,14 @@ public sealed class WorkQueue : IDisposable
         }
     }
 
-    /// <summary>The next key; whoever takes it calls <see cref="Done"/>, whatever happened.</summary>
+    /// <summary>Waits for the next key. The caller must call <see cref="Done"/>, even after a failure.</summary>
     public async ValueTask<ObjectKey> GetAsync(CancellationToken token)
     {
         ObjectKey key = await ready.Reader.ReadAsync(token);
         lock (guard)
         {
             long now = time.GetTimestamp();
-            asked.Remove(key, out long since);
+            pending.Remove(key, out long since);
             taken.Add(key, now);
             KubernetesMetrics.QueueDepth.WithLabels(Name).Dec();
             KubernetesMetrics.QueueDuration.WithLabels(Name).Observe(time.GetElapsedTime(since, now).TotalSeconds);
@@ -121,18 +122,17 @@ public sealed class WorkQueue : IDisposable
         {
             if (!taken.Remove(key, out long since))
             {
-                throw new InvalidOperationException($"{key} is done, but nobody took it");
+                throw new InvalidOperationException($"{key} was not taken from the queue");
             }
 
             KubernetesMetrics.WorkDuration.WithLabels(Name).Observe(time.GetElapsedTime(since).TotalSeconds);
-            if (asked.ContainsKey(key))
+            if (pending.ContainsKey(key))
             {
                 HandOut(key);
             }
         }
     }
 
-    /// <summary>Nothing comes out of delays any more.</summary>
     public void Dispose() => delayed.Dispose();
 
     private void HandOut(ObjectKey key)

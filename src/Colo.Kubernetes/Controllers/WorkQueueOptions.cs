@@ -1,7 +1,6 @@
 namespace Colo.Kubernetes;
 
-/// <summary>How long a key that failed waits: base, doubled with each failure up to the cap, and a jitter so that what failed together
-/// does not come back together.</summary>
+/// <summary>The exponential backoff of a key that failed.</summary>
 public sealed record WorkQueueOptions
 {
     public TimeSpan BaseDelay { get; init; } = TimeSpan.FromMilliseconds(100);

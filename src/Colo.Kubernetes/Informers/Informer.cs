@@ -4,12 +4,11 @@ using k8s;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// A copy of one collection of the API server, kept up to date by list and watch. It may lag; it never shows an object that was not
-/// there, and misses no deletion for longer than it takes to reach the server again. One <see cref="RunAsync"/> at a time.
+/// Caches one collection by list and watch. The cache may lag, but it never shows an object that did not exist, and it catches up on
+/// deletions after a reconnect. Only one <see cref="RunAsync"/> may run at a time.
 /// </summary>
 public sealed class Informer<T>
 {
-    /// <summary>A server that answers, but refuses the same watch so often, is asked for a list instead.</summary>
     private const int RefusalsBeforeRelist = 3;
 
     private readonly CollectionReader<T> reader;
@@ -21,10 +20,10 @@ public sealed class Informer<T>
     private readonly ResourceCache<T> cache = new();
     private readonly TaskCompletionSource synced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Where the next watch begins; null: list first.</summary>
+    /// <summary>The resource version for the next watch. Null if a list is needed first.</summary>
     private string? version;
     private int refusals;
-    private long heard;
+    private long lastActivity;
     private int lists;
     private int watches;
 
@@ -44,28 +43,29 @@ public sealed class Informer<T>
         backoff = new Backoff(options.MinBackoff, options.MaxBackoff);
     }
 
-    /// <summary>Told of each change, one after another, after the copy shows it; the first list counts as creations. Handlers only note
-    /// the key (add it to a queue): what they do holds up the watch, and what they throw is logged.</summary>
+    /// <summary>
+    /// Raised in order, after the cache is updated. The first list counts as creations. Handlers block the watch, so they should only
+    /// enqueue the key. Their exceptions are logged.
+    /// </summary>
     public event Action<ResourceChange<T>>? Changed;
 
-    /// <summary>Told of each state of an object that does not parse.</summary>
+    /// <summary>Raised for each version of an object that cannot be parsed.</summary>
     public event Action<UnreadableObject>? Unreadable;
 
-    /// <summary>Completes when the first list is in the copy and told to <see cref="Changed"/>.</summary>
+    /// <summary>Completes when the first list is cached and <see cref="Changed"/> was raised for it.</summary>
     public Task Synced => synced.Task;
 
-    /// <summary>How long ago the server last said anything (an event, a bookmark, a list); null before the first.</summary>
-    public TimeSpan? SilentFor => Volatile.Read(ref heard) is var last and not 0 ? time.GetElapsedTime(last) : null;
+    /// <summary>Time since the last event, bookmark or list. Null before the first list.</summary>
+    public TimeSpan? SilentFor => Volatile.Read(ref lastActivity) is var last and not 0 ? time.GetElapsedTime(last) : null;
 
-    /// <summary>Lists and watches begun so far.</summary>
     internal (int Lists, int Watches) Requests => (Volatile.Read(ref lists), Volatile.Read(ref watches));
 
     public Resource<T>? Get(ObjectKey key) => cache.Get(key);
 
-    /// <summary>All objects at one moment; the same array until something changes.</summary>
+    /// <summary>Returns a snapshot, which is reused until an object changes.</summary>
     public IReadOnlyList<Resource<T>> List() => cache.List();
 
-    /// <summary>Follows the collection until cancelled; failures of the server are waited out, whatever they are.</summary>
+    /// <summary>Runs until cancelled, and retries after every failure.</summary>
     public async Task RunAsync(CancellationToken token)
     {
         while (!token.IsCancellationRequested)
@@ -79,13 +79,13 @@ public sealed class Informer<T>
 
                 if (!await WatchAsync(token))
                 {
-                    // It ended before it said anything: a server or proxy that does so at once must not be asked in a tight loop.
+                    // A server or proxy that closes each watch at once must not cause a tight loop.
                     await WaitAsync(backoff.Next(), token);
                 }
             }
             catch (ApiException e)
             {
-                Judge(e);
+                HandleFailure(e);
                 await WaitAsync(backoff.Next(e.RetryAfter), token);
             }
             catch (OperationCanceledException) when (token.IsCancellationRequested)
@@ -94,8 +94,8 @@ public sealed class Informer<T>
             }
             catch (Exception e) when (e is not OutOfMemoryException)
             {
-                // Whatever the server sends, the other objects go on.
-                Judge(new ApiException(ApiErrorKind.Malformed, e.Message, inner: e));
+                // No response, however malformed, may stop the informer.
+                HandleFailure(new ApiException(ApiErrorKind.Malformed, e.Message, inner: e));
                 await WaitAsync(backoff.Next(), token);
             }
         }
@@ -105,11 +105,11 @@ public sealed class Informer<T>
     {
         Interlocked.Increment(ref lists);
         ResourceList<T> list = await reader.ListAsync(options.PageSize, options.RequestTimeout, token);
-        Hear();
-        Tell(cache.Replace(list));
+        RecordActivity();
+        Notify(cache.Replace(list));
         foreach (UnreadableObject unreadable in list.Unreadable)
         {
-            Tell(unreadable);
+            Notify(unreadable);
         }
 
         version = list.ResourceVersion;
@@ -117,7 +117,7 @@ public sealed class Informer<T>
         synced.TrySetResult();
     }
 
-    /// <summary>True where the server said anything before the watch ended.</summary>
+    /// <summary>Returns false if the watch ended early and without any event.</summary>
     private async Task<bool> WatchAsync(CancellationToken token)
     {
         Interlocked.Increment(ref watches);
@@ -125,44 +125,44 @@ public sealed class Informer<T>
         await using WatchStream<T> stream =
             await reader.WatchAsync(version!, serverTimeout, options.RequestTimeout, options.IdleTimeout, time, token);
         long opened = time.GetTimestamp();
-        bool saidAnything = false;
-        while (await stream.NextAsync(token) is { } happened)
+        bool receivedAny = false;
+        while (await stream.NextAsync(token) is { } watchEvent)
         {
-            saidAnything = true;
+            receivedAny = true;
             backoff.Reset();
             refusals = 0;
-            Hear();
-            Apply(happened);
-            version = happened.ResourceVersion;
+            RecordActivity();
+            Apply(watchEvent);
+            version = watchEvent.ResourceVersion;
         }
 
         TimeSpan lasted = time.GetElapsedTime(opened);
         log.WatchEnded(type.Plural, lasted, version!);
-        return saidAnything || lasted >= options.IdleTimeout || lasted >= options.WatchTimeout;
+        return receivedAny || lasted >= options.IdleTimeout || lasted >= options.WatchTimeout;
     }
 
-    private void Apply(WatchEvent<T> happened)
+    private void Apply(WatchEvent<T> watchEvent)
     {
-        switch (happened.Kind)
+        switch (watchEvent.Kind)
         {
             case WatchEventKind.Applied:
-                Tell(cache.Apply(happened.Resource!));
+                Notify(cache.Apply(watchEvent.Resource!));
                 break;
             case WatchEventKind.Deleted:
-                Tell(cache.Remove(happened.Resource?.Key ?? happened.Unreadable.Key));
+                Notify(cache.Remove(watchEvent.Resource?.Key ?? watchEvent.Unreadable.Key));
                 break;
             case WatchEventKind.Unreadable:
-                Tell(happened.Unreadable);
+                Notify(watchEvent.Unreadable);
                 break;
             case WatchEventKind.Bookmark:
                 break;
             default:
-                throw new InvalidOperationException($"no such event: {happened.Kind}");
+                throw new InvalidOperationException($"no such event: {watchEvent.Kind}");
         }
     }
 
-    /// <summary>Whether the next attempt goes on from the known version or lists anew.</summary>
-    private void Judge(ApiException e)
+    /// <summary>Decides whether the next attempt resumes the watch or lists again.</summary>
+    private void HandleFailure(ApiException e)
     {
         if (e.Kind == ApiErrorKind.Expired)
         {
@@ -174,23 +174,23 @@ public sealed class Informer<T>
         log.InformerFailed(type.Plural, e.Kind, e.Message);
         if (e.Kind != ApiErrorKind.Unreachable && ++refusals >= RefusalsBeforeRelist)
         {
-            // For example a server restored from a backup: our version lies in its future, and waiting would last for ever.
+            // The server may have been restored from a backup. It would then never accept our newer version.
             refusals = 0;
             version = null;
         }
     }
 
-    private void Hear() => Volatile.Write(ref heard, time.GetTimestamp());
+    private void RecordActivity() => Volatile.Write(ref lastActivity, time.GetTimestamp());
 
-    private void Tell(IEnumerable<ResourceChange<T>> changes)
+    private void Notify(IEnumerable<ResourceChange<T>> changes)
     {
         foreach (ResourceChange<T> change in changes)
         {
-            Tell(change);
+            Notify(change);
         }
     }
 
-    private void Tell(ResourceChange<T> change)
+    private void Notify(ResourceChange<T> change)
     {
         try
         {
@@ -202,7 +202,7 @@ public sealed class Informer<T>
         }
     }
 
-    private void Tell(UnreadableObject unreadable)
+    private void Notify(UnreadableObject unreadable)
     {
         log.UnreadableObject(type.Plural, unreadable.Key, unreadable.Reason);
         try

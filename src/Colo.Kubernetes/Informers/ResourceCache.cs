@@ -23,7 +23,7 @@ internal sealed class ResourceCache<T>
         }
     }
 
-    /// <summary>What that state changes: nothing where it is known already; a deletion first where another object had the name.</summary>
+    /// <summary>Stores the object and yields the changes. If another object had its name, that one's deletion comes first.</summary>
     public IEnumerable<ResourceChange<T>> Apply(Resource<T> latest)
     {
         Resource<T>? old = Get(latest.Key);
@@ -52,7 +52,7 @@ internal sealed class ResourceCache<T>
         }
     }
 
-    /// <summary>Becomes that list: what it lacks is deleted, however long ago that happened.</summary>
+    /// <summary>Replaces the content. Objects that the list lacks are reported as deleted.</summary>
     public IEnumerable<ResourceChange<T>> Replace(ResourceList<T> list)
     {
         HashSet<ObjectKey> present = [.. list.Items.Select(i => i.Key), .. list.Unreadable.Select(u => u.Key)];

@@ -10,7 +10,7 @@ internal enum WatchEventKind
     Unreadable,
 }
 
-/// <summary>One line of a watch. An ERROR line is no event: parsing it throws what the server said, 410 among others.</summary>
+/// <summary>One line of a watch. Parsing an ERROR line throws an <see cref="ApiException"/>.</summary>
 internal readonly record struct WatchEvent<T>(
     WatchEventKind Kind, string ResourceVersion, Resource<T>? Resource = null, UnreadableObject Unreadable = default)
 {
@@ -37,7 +37,7 @@ internal readonly record struct WatchEvent<T>(
         }
         catch (JsonException e)
         {
-            throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent what is no event: {e.Message}", inner: e);
+            throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent a malformed event: {e.Message}", inner: e);
         }
     }
 
@@ -47,7 +47,8 @@ internal readonly record struct WatchEvent<T>(
         {
             ApiStatus status = ApiStatus.Parse(body);
             int code = status.Code ?? 500;
-            throw new ApiException(ApiException.KindOf(code, status.Reason), $"watch of {type.Plural}: {status.Message}", code, status.Reason);
+            throw new ApiException(
+                ApiException.KindOf(code, status.Reason), $"watch of {type.Plural}: {status.Message}", code, status.Reason);
         }
 
         if (kind.SequenceEqual("BOOKMARK"u8))

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Colo.Kubernetes;
 
-/// <summary>The lines of one watch response, until the server ends it or says nothing for the idle bound. Disposing it closes the request.</summary>
+/// <summary>Reads the events of one watch response. Disposing it closes the request.</summary>
 internal sealed class WatchStream<T> : IAsyncDisposable
 {
     private const int FirstBytes = 16 * 1024;
@@ -43,8 +43,10 @@ internal sealed class WatchStream<T> : IAsyncDisposable
         }
     }
 
-    /// <summary>Null when the server ended the watch in good order (its timeout) or was silent for the idle bound; an
-    /// <see cref="ApiException"/> when the connection broke or the server sent an ERROR.</summary>
+    /// <summary>
+    /// Returns null if the server ended the watch or the idle timeout passed. Throws <see cref="ApiException"/> if the connection broke
+    /// or the server sent an ERROR.
+    /// </summary>
     public async ValueTask<WatchEvent<T>?> NextAsync(CancellationToken token)
     {
         while (true)
@@ -86,7 +88,7 @@ internal sealed class WatchStream<T> : IAsyncDisposable
         response.Dispose();
     }
 
-    /// <summary>Zero at the end and after a silence.</summary>
+    /// <summary>Returns 0 at the end of the stream and after the idle timeout.</summary>
     private async ValueTask<int> ReadAsync(CancellationToken token)
     {
         using CancellationTokenSource silence = new(idle, time);
@@ -99,7 +101,7 @@ internal sealed class WatchStream<T> : IAsyncDisposable
         {
             return 0;
         }
-        catch (Exception e) when (ApiRequests.IsSilence(e, token))
+        catch (Exception e) when (ApiRequests.IsTransportFailure(e, token))
         {
             throw new ApiException(ApiErrorKind.Unreachable, $"the watch of {type.Plural} broke: {e.GetBaseException().Message}", inner: e);
         }
@@ -118,7 +120,7 @@ internal sealed class WatchStream<T> : IAsyncDisposable
             throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent a line above {MaxLineBytes} bytes");
         }
 
-        // A line that fills the buffer needs a larger one; else what was read already makes room.
+        // Grow the buffer for a long line. Otherwise move the unread bytes to its start.
         byte[] target = length > buffer.Length / 2 ? ArrayPool<byte>.Shared.Rent(buffer.Length * 2) : buffer;
         buffer.AsSpan(start, length).CopyTo(target);
         if (target != buffer)

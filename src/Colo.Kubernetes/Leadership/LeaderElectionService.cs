@@ -4,15 +4,13 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Leads while it holds a Lease of coordination.k8s.io. Leadership once lost never comes back to the same process: the callback ends the
-/// process, so that no half-finished thought of a former leader outlives it.
+/// Elects a leader through a Lease. A process that loses leadership exits, so that none of its unfinished work continues.
 /// </summary>
 public sealed class LeaderElectionService
 {
-    /// <summary>What the process exits with where leadership was lost.</summary>
     public const int LostExitCode = 70;
 
-    private const int HasteWhereHolderIsGone = 5;
+    private const int PollSpeedupIfHolderIsGone = 5;
 
     private readonly LeaseCandidate candidate;
     private readonly LeaderElectionOptions options;
@@ -23,12 +21,10 @@ public sealed class LeaderElectionService
     private int started;
     private volatile Phase phase = Phase.NotStarted;
 
-    /// <param name="client">Best one of its own: a leader that is busy must be able to renew.</param>
-    /// <param name="options">Which Lease, as whom, how fast.</param>
-    /// <param name="time">The clock of all waiting and of the deadline.</param>
-    /// <param name="log">Leadership gained and lost.</param>
-    /// <param name="onLost">Called once, with the reason, after the work's token was cancelled; must end the process (set
-    /// Environment.ExitCode, IHostApplicationLifetime.StopApplication). Null: Environment.Exit at once.</param>
+    /// <param name="client">Should be a separate client, so that a busy leader can still renew.</param>
+    /// <param name="onLost">
+    /// Called once with the reason, after the work's token is cancelled. It must stop the process. The default is Environment.Exit.
+    /// </param>
     public LeaderElectionService(
         IKubernetes client, LeaderElectionOptions options, TimeProvider time, ILogger log, Action<string>? onLost = null)
     {
@@ -49,31 +45,23 @@ public sealed class LeaderElectionService
         Over,
     }
 
-    /// <summary>True while this process holds the Lease and renewed it within the deadline, by the clock at this very call: a process
-    /// that was frozen sees false when it wakes, before anything else had time to run.</summary>
+    /// <summary>
+    /// Whether this process holds the Lease and renewed it within the deadline. Each call reads the clock, so a process that was frozen
+    /// sees false as soon as it resumes.
+    /// </summary>
     public bool IsLeader => phase == Phase.Leading && Remaining > TimeSpan.Zero;
 
     private TimeSpan Remaining => options.RenewDeadline - time.GetElapsedTime(candidate.RenewedAt);
 
-    /// <summary>Throws <see cref="LeadershipLostException"/> unless <see cref="IsLeader"/>: called before each side effect.</summary>
-    public void EnsureLeader()
-    {
-        if (!IsLeader)
-        {
-            throw new LeadershipLostException($"{options.Identity} does not lead {lease}");
-        }
-    }
-
     /// <summary>
-    /// Waits for leadership, then runs <paramref name="lead"/> while it lasts (its token ends with leadership or with
-    /// <paramref name="token"/>). On <paramref name="token"/>: waits for the work to end, then releases the Lease. On loss: calls the
-    /// callback and throws <see cref="LeadershipLostException"/>. Once a process.
+    /// Waits for leadership, then runs <paramref name="lead"/>. On cancellation, it waits for the work to end and releases the Lease. If
+    /// leadership is lost, it cancels the work, calls the callback and throws <see cref="LeadershipLostException"/>. Call it only once.
     /// </summary>
     public async Task RunAsync(Func<CancellationToken, Task> lead, CancellationToken token)
     {
         if (Interlocked.Exchange(ref started, 1) != 0)
         {
-            throw new InvalidOperationException("an election is run once: who lost leadership does not come back");
+            throw new InvalidOperationException("an election can run only once");
         }
 
         Become(Phase.Waiting);
@@ -94,7 +82,7 @@ public sealed class LeaderElectionService
     {
         while (!await candidate.TryAcquireAsync(token))
         {
-            TimeSpan pause = candidate.IsHolderGone ? options.RetryPeriod / HasteWhereHolderIsGone : options.RetryPeriod;
+            TimeSpan pause = candidate.IsHolderGone ? options.RetryPeriod / PollSpeedupIfHolderIsGone : options.RetryPeriod;
             await Task.Delay(pause * (1 + ((LeaderElectionOptions.Jitter - 1) * Random.Shared.NextDouble())), time, token);
         }
 
@@ -108,7 +96,7 @@ public sealed class LeaderElectionService
         using CancellationTokenSource ended = new();
         Task working = Task.Run(() => lead(work.Token), CancellationToken.None);
 
-        // Renewed as long as the work runs, also while it comes to its end: until then nobody else may begin.
+        // Keep renewing while the work shuts down, so that no other leader starts before it has ended.
         Task<string> renewing = RenewAsync(ended.Token);
         Task grace = GraceAsync(token, ended.Token);
         Task first = await Task.WhenAny(working, renewing, grace);
@@ -138,11 +126,11 @@ public sealed class LeaderElectionService
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            // It was asked to end, and did.
+            // The work ended as requested.
         }
     }
 
-    /// <summary>Ends with the reason when leadership is lost, or when it is told to stop.</summary>
+    /// <summary>Renews until leadership is lost or the token is cancelled, and returns the reason.</summary>
     private async Task<string> RenewAsync(CancellationToken stop)
     {
         while (true)
@@ -156,7 +144,7 @@ public sealed class LeaderElectionService
                     return $"not renewed within {options.RenewDeadline}";
                 }
 
-                // The bound holds whatever the transport does with the token: at the deadline the work ends.
+                // WaitAsync enforces the deadline even if the transport ignores the token.
                 if (await candidate.RenewAsync(Remaining, stop).WaitAsync(Remaining, time, stop) is { } takenBy)
                 {
                     return $"{takenBy} holds it";
@@ -164,7 +152,7 @@ public sealed class LeaderElectionService
             }
             catch (TimeoutException)
             {
-                // Looked at above.
+                // The next iteration checks the deadline.
             }
             catch (OperationCanceledException) when (stop.IsCancellationRequested)
             {
@@ -200,7 +188,7 @@ public sealed class LeaderElectionService
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            // However the work took it: the process ends.
+            // The process exits, however the work ended.
             log.WorkEndedBadly(lease, e.Message);
         }
     }
@@ -212,5 +200,4 @@ public sealed class LeaderElectionService
     }
 }
 
-/// <summary>This process does not lead (any more) and must not act.</summary>
 public sealed class LeadershipLostException(string message) : Exception(message);

@@ -8,41 +8,41 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// One candidate's moves on the Lease, each a compare-and-swap on its resource version. Times in the Lease are written for people: who
-/// takes over has seen the Lease unchanged for its duration by its own monotonic clock. Not for two callers at once.
+/// Acquires, renews and releases the Lease by compare-and-swap. Expiry is measured on the candidate's monotonic clock. The timestamps in
+/// the Lease are only informational. Not thread-safe.
 /// </summary>
 internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions options, TimeProvider time, ILogger log)
 {
-    /// <summary>Of the Lease's duration, where its holder is known to be gone: more than one renewal must have been missed.</summary>
-    private const int PartForWhoIsGone = 3;
+    /// <summary>Even a holder that is known to be gone keeps a third of the duration, so it must miss more than one renewal.</summary>
+    private const int DurationDivisorIfGone = 3;
 
-    private readonly ResourceClient<V1Lease> leases = new(client, ResourceTypes.Leases, time) { RequestTimeout = options.RenewDeadline / 2 };
+    private readonly ResourceClient<V1Lease> leases =
+        new(client, ResourceTypes.Leases, time) { RequestTimeout = options.RenewDeadline / 2 };
     private readonly ObjectKey key = new(options.Namespace, options.Name);
 
     /// <summary>The Lease as last seen; null: there is none.</summary>
     private Resource<V1Lease>? seen;
 
-    /// <summary>Since when it is seen like that.</summary>
     private long seenSince = time.GetTimestamp();
-    private bool wasThereOnce;
+    private bool hasExisted;
     private long renewedAt;
-    private string? toldHolder;
+    private string? loggedHolder;
 
-    /// <summary>When the request that last acquired or renewed was sent: others count from later.</summary>
+    /// <summary>When the last successful write was sent. Other candidates start counting later than this.</summary>
     public long RenewedAt => Volatile.Read(ref renewedAt);
 
-    /// <summary>By other evidence than the Lease: it is worth to look again soon.</summary>
-    public bool IsHolderGone => seen?.Value.Spec?.HolderIdentity is { Length: > 0 } holder && options.IsHolderGone(holder, time.GetElapsedTime(seenSince));
+    public bool IsHolderGone =>
+        seen?.Value.Spec?.HolderIdentity is { Length: > 0 } holder && options.IsHolderGone(holder, time.GetElapsedTime(seenSince));
 
-    /// <summary>One attempt; false where another holds it, or nobody answered.</summary>
+    /// <summary>Returns false if another candidate holds the Lease or the request failed.</summary>
     public async Task<bool> TryAcquireAsync(CancellationToken token)
     {
         try
         {
-            Look(await leases.FindAsync(key, token));
+            Observe(await leases.FindAsync(key, token));
             if (!MayTake())
             {
-                TellHolder();
+                LogHolder();
                 return false;
             }
 
@@ -56,7 +56,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
     }
 
-    /// <summary>One attempt to stay. Null: renewed, or to be tried again (then <see cref="RenewedAt"/> stands still); else who took it.</summary>
+    /// <summary>Returns the new holder if the Lease was lost, otherwise null. Only a success advances <see cref="RenewedAt"/>.</summary>
     public async Task<string?> RenewAsync(TimeSpan within, CancellationToken token)
     {
         using CancellationTokenSource limit = new(within, time);
@@ -77,12 +77,12 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
     }
 
-    /// <summary>Lets others take over at once. Best effort: else they wait for its duration.</summary>
+    /// <summary>Lets another candidate take over at once. If this fails, the Lease expires normally.</summary>
     public async Task ReleaseAsync()
     {
         try
         {
-            // CancellationToken.None: a shutdown must not cut off what makes the next leader quick; the request has its own bound.
+            // A shutdown must not cancel the release. The request has its own timeout.
             await WriteAsync(string.Empty, isNewTerm: false, CancellationToken.None);
             log.Released(key, options.Identity);
         }
@@ -101,8 +101,8 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
         catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound or ApiErrorKind.AlreadyExists)
         {
-            // Another's write: a label, a deletion, our own renewal whose answer was lost, or another leader.
-            Look(await leases.FindAsync(key, token));
+            // The Lease was labelled, deleted, taken by another leader, or renewed by a request whose response was lost.
+            Observe(await leases.FindAsync(key, token));
         }
 
         if (seen is not null && seen.Value.Spec?.HolderIdentity != options.Identity)
@@ -114,7 +114,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         return null;
     }
 
-    private void Look(Resource<V1Lease>? latest)
+    private void Observe(Resource<V1Lease>? latest)
     {
         if (latest?.Uid != seen?.Uid || latest?.ResourceVersion != seen?.ResourceVersion)
         {
@@ -122,7 +122,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
 
         seen = latest;
-        wasThereOnce |= latest is not null;
+        hasExisted |= latest is not null;
     }
 
     private bool MayTake()
@@ -130,8 +130,8 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         TimeSpan unchanged = time.GetElapsedTime(seenSince);
         if (seen is null)
         {
-            // One that was there and is gone may have been deleted under a leader: it counts as held until its time is over.
-            return !wasThereOnce || unchanged >= options.LeaseDuration;
+            // The Lease may have been deleted while a leader held it, so it counts as held for its duration.
+            return !hasExisted || unchanged >= options.LeaseDuration;
         }
 
         TimeSpan duration = TimeSpan.FromSeconds(seen.Value.Spec?.LeaseDurationSeconds ?? 0);
@@ -142,7 +142,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
             return true;
         }
 
-        if (unchanged < needed / PartForWhoIsGone || !IsHolderGone)
+        if (unchanged < needed / DurationDivisorIfGone || !IsHolderGone)
         {
             return false;
         }
@@ -151,12 +151,12 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         return true;
     }
 
-    private void TellHolder()
+    private void LogHolder()
     {
         string holder = seen?.Value.Spec?.HolderIdentity ?? "nobody, it was deleted";
-        if (holder != toldHolder)
+        if (holder != loggedHolder)
         {
-            toldHolder = holder;
+            loggedHolder = holder;
             log.Waiting(key, options.Identity, holder);
         }
     }
@@ -165,13 +165,13 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
     {
         long sent = time.GetTimestamp();
         JsonObject document = Document(holder, isNewTerm);
-        Look(seen is null
+        Observe(seen is null
             ? await leases.CreateAsync(key.Namespace, document, token)
             : await leases.ReplaceAsync(key, document, null, token));
         Volatile.Write(ref renewedAt, sent);
     }
 
-    /// <summary>The whole Lease with our spec; labels and owners that others set stay. It carries the version that was seen.</summary>
+    /// <summary>Builds the Lease from the version last seen, which keeps the labels and owners that others set.</summary>
     private JsonObject Document(string holder, bool isNewTerm)
     {
         JsonObject document = seen is null

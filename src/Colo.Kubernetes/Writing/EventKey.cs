@@ -2,10 +2,10 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>What is said of which object. Two of the same are one Event that happened twice; the time is not part of it.</summary>
+/// <summary>The identity of an Event. Equality ignores the time, so that repetitions are counted in one Event.</summary>
 internal sealed class EventKey : IEquatable<EventKey>
 {
-    /// <summary>What the API allows.</summary>
+    /// <summary>The limit of the Kubernetes API.</summary>
     private const int MaxMessage = 1024;
 
     private EventKey(V1ObjectReference involved, EventType type, string reason, string message, DateTimeOffset at)

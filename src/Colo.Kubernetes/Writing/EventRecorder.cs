@@ -6,13 +6,11 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Tells people, by core/v1 Events on the object concerned. What is said again raises the count of the Event that is there; what is said
-/// too often is held back (and counted with what is sent next). <see cref="Record"/> neither waits nor throws: no reconcile fails for an
-/// Event.
+/// Writes core/v1 Events. A repetition increases the count of the existing Event. Events over the rate limit are only counted. <see
+/// cref="Record"/> never blocks or throws, so an Event cannot fail a reconcile.
 /// </summary>
 public sealed class EventRecorder
 {
-    /// <summary>What a shutdown may wait for Events.</summary>
     private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(3);
 
     private readonly Channel<EventKey> queue;
@@ -42,7 +40,7 @@ public sealed class EventRecorder
         queue.Writer.TryWrite(EventKey.Of(about, type, reason, message ?? string.Empty, time.GetUtcNow()));
     }
 
-    /// <summary>Sends what is recorded until cancelled. What is being sent then, and what still waits, is sent for a bounded time.</summary>
+    /// <summary>Sends Events until cancelled, then flushes the queue for at most <see cref="FlushTime"/>.</summary>
     public async Task RunAsync(CancellationToken token)
     {
         using CancellationTokenSource limit = new(Timeout.InfiniteTimeSpan, time);
@@ -60,7 +58,7 @@ public sealed class EventRecorder
         }
         catch (OperationCanceledException)
         {
-            // The time is over. What is left is lost with the process.
+            // The flush timed out. The remaining Events are dropped.
         }
     }
 

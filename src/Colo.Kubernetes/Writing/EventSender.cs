@@ -5,12 +5,12 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Makes an Event, or raises the count of the one that is there.</summary>
+/// <summary>Creates an Event, or increases the count of the existing one.</summary>
 internal sealed class EventSender(IKubernetes client, EventRecorderOptions options, TimeProvider time)
 {
     private const int MaxAttempts = 4;
 
-    /// <summary>A name has 253 characters; 1 + 16 + 1 + 8 are ours.</summary>
+    /// <summary>A name has at most 253 characters. 26 are reserved for the suffix.</summary>
     private const int MaxObjectName = 253 - 26;
 
     private readonly ResourceClient<Corev1Event> events = new(client, ResourceTypes.Events, time);
@@ -44,7 +44,7 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
         seen.EventName = name;
     }
 
-    /// <summary>False where the Event is gone: the API server keeps them for an hour.</summary>
+    /// <summary>Returns false if the Event has expired. The API server keeps Events for an hour.</summary>
     private async Task<bool> RaiseAsync(EventKey key, SeenEvent seen, string name, CancellationToken token)
     {
         JsonObject patch = new() { ["count"] = seen.Count, ["lastTimestamp"] = Time(key.At) };
@@ -61,7 +61,8 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
 
     private JsonObject Document(EventKey key, SeenEvent seen, string name)
     {
-        JsonObject involved = new() { ["kind"] = key.Involved.Kind, ["apiVersion"] = key.Involved.ApiVersion, ["name"] = key.Involved.Name };
+        JsonObject involved =
+            new() { ["kind"] = key.Involved.Kind, ["apiVersion"] = key.Involved.ApiVersion, ["name"] = key.Involved.Name };
         Set(involved, "namespace", key.Involved.NamespaceProperty);
         Set(involved, "uid", key.Involved.Uid);
         Set(involved, "resourceVersion", key.Involved.ResourceVersion);

@@ -1,6 +1,5 @@
 namespace Colo.Kubernetes;
 
-/// <summary>An Event that was said before: how often, since when, and the object that says so, where one was made.</summary>
 internal sealed class SeenEvent
 {
     public required DateTimeOffset First { get; init; }
@@ -9,11 +8,11 @@ internal sealed class SeenEvent
 
     public string? EventName { get; set; }
 
-    /// <summary>Where it stands in the order of last use.</summary>
+    /// <summary>Its node in the LRU list.</summary>
     public required LinkedListNode<EventKey> Place { get; init; }
 }
 
-/// <summary>Counts what is said again, and how much is said of one object. Both memories are bounded; one caller.</summary>
+/// <summary>Counts repeated Events and limits the rate for each object. Its memory is bounded. Not thread-safe.</summary>
 internal sealed class EventSeries(EventRecorderOptions options, TimeProvider time)
 {
     private const int MaxSeries = 4096;
@@ -64,7 +63,7 @@ internal sealed class EventSeries(EventRecorderOptions options, TimeProvider tim
     private Bucket Refill(Bucket bucket, long now) => new(
         Math.Min(options.Burst, bucket.Tokens + (time.GetElapsedTime(bucket.At, now) / options.RefillInterval)), now);
 
-    /// <summary>A bucket that is full again says nothing; where none is, the fullest half go.</summary>
+    /// <summary>Drops the fullest half of the buckets, because a full bucket equals a new one.</summary>
     private void Forget(long now)
     {
         foreach ((ObjectKey, string?) key in

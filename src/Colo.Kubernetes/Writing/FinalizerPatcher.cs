@@ -4,8 +4,8 @@ using k8s;
 namespace Colo.Kubernetes;
 
 /// <summary>
-/// Adds and removes finalizers by a JSON patch that holds only for the list it was made from, so that what others add or remove at
-/// the same moment is never lost. Conflicts are tried again on the latest object.
+/// Adds and removes finalizers with a JSON patch that tests the old list, so that concurrent changes are never lost. Retries conflicts on
+/// the latest object.
 /// </summary>
 public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type, TimeProvider time)
 {
@@ -15,17 +15,17 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
 
     private readonly ResourceClient<T> objects = new(client, type, time);
 
-    /// <summary>The object with the finalizer; null where the object of <paramref name="seen"/>'s uid is gone or being deleted (nothing
-    /// may be added then: no side effect either).</summary>
+    /// <summary>Returns null if the object is gone or being deleted. The caller must then not create anything for it.</summary>
     public Task<Resource<T>?> AddAsync(Resource<T> seen, string finalizer, CancellationToken token) =>
         PatchAsync(seen, present => present.Contains(finalizer) ? present : [.. present, finalizer], isAdded: true, token);
 
-    /// <summary>The object without these finalizers; null where it is gone.</summary>
+    /// <summary>Returns null if the object is gone.</summary>
     public Task<Resource<T>?> RemoveAsync(Resource<T> seen, Func<string, bool> which, CancellationToken token) =>
         PatchAsync(seen, present => present.Any(which) ? [.. present.Where(f => !which(f))] : present, isAdded: false, token);
 
-    /// <param name="change">From the finalizers that are there to those that are wanted; the same list: nothing is to be done.</param>
-    private async Task<Resource<T>?> PatchAsync(Resource<T> seen, Func<IList<string>, IList<string>> change, bool isAdded, CancellationToken token)
+    /// <param name="change">Returns the desired finalizers, or the same instance if nothing changes.</param>
+    private async Task<Resource<T>?> PatchAsync(
+        Resource<T> seen, Func<IList<string>, IList<string>> change, bool isAdded, CancellationToken token)
     {
         Backoff backoff = new(MinBackoff, MaxBackoff);
         Resource<T> latest = seen;
@@ -38,7 +38,7 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
 
             IList<string> present = latest.Metadata.Finalizers ?? [], wanted = change(present);
 
-            // Ours is removed by us alone, so a cache that shows it is right; one that does not may be older than the adding.
+            // Only we remove our finalizer, so a cache that shows it is right. A cache that lacks it may be outdated.
             if (wanted == present && (isAdded || latest != seen))
             {
                 return latest;
@@ -70,7 +70,7 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
         }
     }
 
-    /// <summary>An absent list cannot be tested for: then the whole object must be the one that was seen.</summary>
+    /// <summary>A patch cannot test for an absent list, so it tests the resource version in that case.</summary>
     private static JsonArray Patch(Resource<T> latest, IList<string> present, IList<string> wanted) =>
     [
         Operation("test", "/metadata/uid", latest.Uid),

@@ -3,14 +3,14 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Kubernetes;
 
-/// <summary>What a merge patch must say so that a status becomes another.</summary>
+/// <summary>Computes the merge patch from one status to another.</summary>
 internal static class StatusPatch
 {
     public const string ObservedGeneration = "observedGeneration";
     private const string Conditions = "conditions";
     private const string LastTransitionTime = "lastTransitionTime";
 
-    /// <summary>Empty where <paramref name="seen"/> says all of <paramref name="desired"/> already; observedGeneration comes last.</summary>
+    /// <summary>The patch is empty if nothing differs. Otherwise observedGeneration is its last field.</summary>
     public static JsonObject Make(
         JsonObject seen, JsonObject desired, long generation, IReadOnlySet<string> foreign, DateTimeOffset now)
     {
@@ -18,7 +18,7 @@ internal static class StatusPatch
         target.Remove(ObservedGeneration);
         if (target[Conditions] is JsonArray conditions)
         {
-            target[Conditions] = Settle(seen[Conditions] as JsonArray ?? [], conditions, now);
+            target[Conditions] = MergeConditions(seen[Conditions] as JsonArray ?? [], conditions, now);
         }
 
         JsonObject patch = [];
@@ -59,26 +59,26 @@ internal static class StatusPatch
         }
     }
 
-    /// <summary>Conditions that nobody names stay; one whose status stays keeps its time.</summary>
-    private static JsonArray Settle(JsonArray seen, JsonArray desired, DateTimeOffset now)
+    /// <summary>Keeps conditions of other types, and the time of a condition whose status is unchanged.</summary>
+    private static JsonArray MergeConditions(JsonArray seen, JsonArray desired, DateTimeOffset now)
     {
         string time = now.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
-        JsonArray settled = [];
+        JsonArray merged = [];
         foreach (JsonObject condition in desired.OfType<JsonObject>())
         {
             JsonObject? before = Find(seen, Type(condition));
             JsonObject after = condition.DeepClone().AsObject();
             bool stays = before is not null && JsonNode.DeepEquals(before["status"], after["status"]);
             after[LastTransitionTime] = stays && before![LastTransitionTime] is { } since ? since.DeepClone() : time;
-            settled.Add((JsonNode)after);
+            merged.Add((JsonNode)after);
         }
 
         foreach (JsonObject foreign in seen.OfType<JsonObject>().Where(c => Find(desired, Type(c)) is null))
         {
-            settled.Add(foreign.DeepClone());
+            merged.Add(foreign.DeepClone());
         }
 
-        return settled;
+        return merged;
     }
 
     private static JsonObject? Find(JsonArray conditions, string? type) =>

@@ -6,7 +6,7 @@ namespace Colo.Kubernetes;
 
 public enum StatusWriteOutcome
 {
-    /// <summary>The object says so already: nothing was sent.</summary>
+    /// <summary>The status was up to date, so nothing was sent.</summary>
     Unchanged,
 
     Written,
@@ -14,25 +14,23 @@ public enum StatusWriteOutcome
     /// <summary>The object is gone, or another one has its name.</summary>
     Gone,
 
-    /// <summary>The spec or a field of others changed since what the caller decided on: decide again.</summary>
+    /// <summary>The spec or a foreign field has changed since the caller read the object. Reconcile again.</summary>
     Outdated,
 }
 
-/// <summary><see cref="Latest"/>: the object as the server last gave it.</summary>
 public readonly record struct StatusWriteResult<T>(StatusWriteOutcome Outcome, Resource<T>? Latest);
 
 public sealed record StatusWriterOptions
 {
-    /// <summary>Fields of status that others write: never in a patch, and a change of one makes the caller's decision outdated.</summary>
+    /// <summary>Status fields that others write. They are never patched, and a change of one makes the write outdated.</summary>
     public IReadOnlySet<string> ForeignFields { get; init; } = new HashSet<string>(StringComparer.Ordinal);
 
     public int MaxAttempts { get; init; } = 5;
 }
 
 /// <summary>
-/// Writes the status subresource: a merge patch of what differs, nothing where nothing does; observedGeneration as last field; a condition
-/// keeps its lastTransitionTime while its status stays. Each patch holds only for the version it was made from; conflicts and transient
-/// failures are tried again on the latest object.
+/// Writes the changed fields of a status as a merge patch that is conditional on the resource version. Retries conflicts and transient
+/// failures on the latest object.
 /// </summary>
 public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, StatusWriterOptions options, TimeProvider time)
 {
@@ -41,14 +39,15 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
 
     private readonly ResourceClient<T> objects = new(client, type, time);
 
-    /// <summary>As below, with a status object of the type's own.</summary>
     public Task<StatusWriteResult<T>> WriteAsync<TStatus>(Resource<T> seen, TStatus desired, CancellationToken token)
         where TStatus : class =>
         WriteAsync(seen, (desired as JsonObject) ?? JsonSerializer.SerializeToNode(desired, type.JsonOptions)!.AsObject(), token);
 
-    /// <summary><paramref name="desired"/> is the whole status as the type's JSON options write it, without observedGeneration and
-    /// lastTransitionTimes, which are set here. Foreign fields in it are ignored; fields that it lacks are removed; conditions of types
-    /// that it does not name stay. Throws <see cref="ApiException"/> where the server refuses, or does not answer in all attempts.</summary>
+    /// <summary>
+    /// <paramref name="desired"/> is the whole status. Fields that it lacks are removed, except foreign fields and conditions. This
+    /// method sets observedGeneration and lastTransitionTime. It throws <see cref="ApiException"/> if the write is rejected or all
+    /// attempts fail.
+    /// </summary>
     public async Task<StatusWriteResult<T>> WriteAsync(Resource<T> seen, JsonObject desired, CancellationToken token)
     {
         Backoff backoff = new(MinBackoff, MaxBackoff);
@@ -73,7 +72,7 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
             }
             catch (ApiException e) when (e.IsTransient && attempt < options.MaxAttempts)
             {
-                // Whether it took effect is not known; the version that it names makes the repetition safe.
+                // The patch may have been applied. Its resource version makes the retry safe.
                 await Task.Delay(backoff.Next(e.RetryAfter), time, token);
                 continue;
             }
@@ -109,7 +108,9 @@ public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, St
     }
 
     private JsonObject StatusOf(Resource<T> resource) =>
-        JsonSerializer.SerializeToNode(resource.Value, type.JsonOptions)?["status"] is JsonObject status ? status.DeepClone().AsObject() : [];
+        JsonSerializer.SerializeToNode(resource.Value, type.JsonOptions)?["status"] is JsonObject status
+            ? status.DeepClone().AsObject()
+            : [];
 
     private static JsonObject Document(Resource<T> latest, JsonObject patch) => new()
     {

@@ -29,7 +29,7 @@ public sealed class IdentityTests : IDisposable
         await Guest.WriteAsync(a.GuestUri("v"), 0x31, "0", "64k");
 
         NbdClientException refused = await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(b.ReplicationAddress, "v@1", NodeC, NodeB));
-        refused.Message.ShouldContain("its certificate is for c.colo-agent; needed is colo-agent or a.colo-agent");
+        refused.Message.ShouldContain("its certificate is for c.colo-agent, but must be for colo-agent or a.colo-agent");
         await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(b.ReplicationAddress, "v@1", NodeB, NodeB));
         await (await ConnectAsync(b.ReplicationAddress, "v@1", NodeA, NodeB)).DisposeAsync();
         (await b.ScrapeAsync()).ShouldMatch("""colo_tls_refused_total\{node="b",where="replication"\} [1-9]""");
@@ -42,8 +42,8 @@ public sealed class IdentityTests : IDisposable
         await using AgentUnderTest b = await StartAsync("b", NodeC); // somebody with c's certificate where b is looked for
         RpcException refused = await Should.ThrowAsync<RpcException>(() => ReplicateAsync(a, b));
         refused.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
-        refused.Status.Detail.ShouldContain("its certificate is for c.colo-agent; needed is colo-agent or b.colo-agent");
-        (await a.StatusAsync("v")).AttachFailure.ShouldContain("needed is colo-agent or b.colo-agent");
+        refused.Status.Detail.ShouldContain("its certificate is for c.colo-agent, but must be for colo-agent or b.colo-agent");
+        (await a.StatusAsync("v")).AttachFailure.ShouldContain("must be for colo-agent or b.colo-agent");
         await Guest.WriteAsync(a.GuestUri("v"), 5, "0", "64k");
     }
 
@@ -53,7 +53,7 @@ public sealed class IdentityTests : IDisposable
         await using AgentUnderTest a = await StartAsync("a", TestAuthority.AgentName);
         await using AgentUnderTest b = await StartAsync("b", NodeB, "--tls-node-names-required", "true");
         RpcException refused = await Should.ThrowAsync<RpcException>(() => ReplicateAsync(a, b));
-        refused.Status.Detail.ShouldContain("its certificate is for colo-agent; needed is NAME.colo-agent");
+        refused.Status.Detail.ShouldContain("its certificate is for colo-agent, but must be for NAME.colo-agent");
     }
 
     [Fact]
@@ -69,7 +69,7 @@ public sealed class IdentityTests : IDisposable
         foreach (string other in new[] { "w.test.colo-guest", "v.prod.colo-guest", NodeA, TestAuthority.AgentName, TestAuthority.OperatorName })
         {
             NbdClientException refused = await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(listen, "v", other, NodeA));
-            refused.Message.ShouldContain($"its certificate is for {other}; needed is colo-guest or v.test.colo-guest");
+            refused.Message.ShouldContain($"its certificate is for {other}, but must be for colo-guest or v.test.colo-guest");
         }
 
         (await Tool.RunAsync("qemu-img", "info", $"nbd://{listen}/v")).Error.ShouldContain("TLS");
@@ -93,7 +93,7 @@ public sealed class IdentityTests : IDisposable
             "a", directory.Path, Arbiter, "--tls-directory", directory.File("node"), "--tls-node-names-required", "true", "--guest-listen", listen);
         await PrepareAsync(a, "v");
         (await QemuAsync("mine")).EnsureSuccess().ShouldContain("16777216 bytes");
-        (await QemuAsync("other")).Error.ShouldContain("needed is colo-guest or v.test.colo-guest");
+        (await QemuAsync("other")).Error.ShouldContain("must be for colo-guest or v.test.colo-guest");
 
         Task<ToolResult> QemuAsync(string who) => Tool.RunAsync(
             "qemu-img", "info", "--object", $"tls-creds-x509,id=t,endpoint=client,dir={directory.File(who)}", "--image-opts",

@@ -44,7 +44,7 @@ public sealed class TlsTests : IDisposable
         (await StatusAsync(port, theOperator)).Node.Node.ShouldBe("c");
         RpcException refused = await Should.ThrowAsync<RpcException>(() => StatusAsync(port, anotherAgent));
         refused.StatusCode.ShouldBe(StatusCode.PermissionDenied);
-        refused.Status.Detail.ShouldContain("its certificate is for colo-agent; needed is colo-operator");
+        refused.Status.Detail.ShouldContain("its certificate is for colo-agent, but must be for colo-operator");
         foreach (X509Certificate2? unknown in new[] { null, stranger, late })
         {
             (await Should.ThrowAsync<RpcException>(() => StatusAsync(port, unknown)))
@@ -68,9 +68,9 @@ public sealed class TlsTests : IDisposable
 
         foreach ((X509Certificate2 certificate, string words) in new[]
         {
-            (subject, "its certificate is for anything.colo-operator; needed is colo-operator"),
-            (longer, "its certificate is for colo-operator.example.com; needed is colo-operator"),
-            (nameless, "its certificate names no DNS name; needed is colo-operator"),
+            (subject, "its certificate is for anything.colo-operator, but must be for colo-operator"),
+            (longer, "its certificate is for colo-operator.example.com, but must be for colo-operator"),
+            (nameless, "its certificate names no DNS name, but must be for colo-operator"),
             (server, "its certificate is not for client authentication"),
         })
         {
@@ -88,7 +88,7 @@ public sealed class TlsTests : IDisposable
         using X509Certificate2 theOperator = authority.Issue(TestAuthority.OperatorName);
         NbdClientException refused = await Should.ThrowAsync<NbdClientException>(
             () => NbdClient.ConnectAsync(ReplicationOf(pair.B, uid, theOperator, TestAuthority.AgentName)));
-        refused.Message.ShouldContain("its certificate is for colo-operator; needed is colo-agent");
+        refused.Message.ShouldContain("its certificate is for colo-operator, but must be for colo-agent");
 
         using X509Certificate2 agent = authority.Issue(TestAuthority.AgentName);
         (await Should.ThrowAsync<NbdClientException>(

@@ -6,10 +6,7 @@ using k8s;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>
-/// What the policies of config/admission let an agent write. A token of an agent that falls into wrong hands must not make another node the
-/// primary of a volume, nor hide the death of a node.
-/// </summary>
+/// <summary>With config/admission, a stolen agent token cannot change a volume's primary or hide the failure of a node.</summary>
 public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
 {
     private static readonly CancellationToken None = CancellationToken.None;
@@ -22,7 +19,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         using Writer a = new(crd, space, uid, "node-a");
         using Writer b = new(crd, space, uid, "node-b");
 
-        // Made: the operator names both nodes, the primary's agent records that its guest may write, and later that the copy is complete.
+        // Creation: the operator names both nodes. The primary records initialized, and later InSync.
         string recordId = VolumeRecord.NewRecordId();
         (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.Syncing, recordId: recordId), None)).Done.ShouldBeTrue();
         await a.ChangeAsync(r => r with { Initialized = true });
@@ -46,7 +43,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         (await control.Store.ReadAsync(None)).ShouldBe(new VolumeRecord(uid, 3, "node-a", "node-c", SecondaryState.InSync, 12, recordId, initialized: true));
     }
 
-    /// <summary>An older version wrote no ID into the record. The operator adds it, while the agents may still be of either version.</summary>
+    /// <summary>Older versions wrote no record ID. The operator adds it while agents of both versions run.</summary>
     [Fact]
     public async Task The_writes_of_an_upgrade_are_admitted()
     {
@@ -150,7 +147,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         ((int)filled.Code).ShouldBe(403, filled.Body.ToJsonString());
         filled.Body["message"]!.GetValue<string>().ShouldContain("no finalizers or owners");
 
-        // The leader's. Who writes it ends the leading operator.
+        // A write to the leader's Lease would stop the leading operator.
         JsonObject take = new() { ["spec"] = new JsonObject { ["holderIdentity"] = "me" } };
         Task<KubeAnswer> Take(string name, KubeUser? user) => crd.Server.SendAsync(
             HttpMethod.Patch, $"/apis/coordination.k8s.io/v1/namespaces/colo-system/leases/{name}", take, "application/merge-patch+json", user);
@@ -191,7 +188,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         }
     }
 
-    /// <summary>This server has custom resources only. To a policy, an object is what has the group and the resource of its kind.</summary>
+    /// <summary>This server has only custom resources. They can stand in, because a policy matches by group and resource.</summary>
     private async Task DefineAsync(string group, string kind, string plural, string scope)
     {
         await crd.Admin.ApplyAsync(
@@ -229,7 +226,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     {
         private readonly k8s.Kubernetes client;
 
-        /// <param name="node">Whose agent it is; null: the operator.</param>
+        /// <param name="node">The agent's node, or null for the operator.</param>
         public Writer(CrdFixture crd, string space, string uid, string? node)
         {
             client = new(

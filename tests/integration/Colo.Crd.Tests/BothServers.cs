@@ -1,6 +1,6 @@
 namespace Colo.Crd.Tests;
 
-// Each promise of the CRD is tested on the oldest and on a current Kubernetes.
+// These tests run on a current API server, and on the old one that the other integration tests use.
 
 public sealed class InstallOnOldestTests(OldestKubernetes crd) : InstallTests(crd);
 

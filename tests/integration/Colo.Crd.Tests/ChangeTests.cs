@@ -5,7 +5,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>Changes that no volume may see. Only rules (CEL) can refuse them; older servers leave it to the operator.</summary>
+/// <summary>Tests the rules for updates of a volume.</summary>
 public abstract class ChangeTests(CrdFixture crd)
 {
     public static TheoryData<string, string, string> Forbidden => new()
@@ -20,7 +20,7 @@ public abstract class ChangeTests(CrdFixture crd)
 
     [Theory]
     [MemberData(nameof(Forbidden))]
-    public async Task Only_a_rule_refuses_it_which_CEL_says_on_servers_that_know_it_and_VolumeRules_on_all(string spec, string change, string path)
+    public async Task CEL_and_VolumeRules_both_reject_it(string spec, string change, string path)
     {
         (string space, KubeAnswer old) = await NewVolumeAsync(spec, diskSize: Spec(spec).Size.ToString());
         KubeAnswer changed = await ChangeAsync(space, change);

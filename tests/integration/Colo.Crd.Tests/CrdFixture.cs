@@ -9,7 +9,7 @@ namespace Colo.Crd.Tests;
 /// <summary>One API server for all tests of a class, with the committed CRD installed as a user would: kubectl apply.</summary>
 public abstract class CrdFixture : IAsyncLifetime
 {
-    /// <summary>What a rule that cannot be evaluated is answered with, behind the error.</summary>
+    /// <summary>The API server's response contains this text if a rule cannot be evaluated.</summary>
     private const string RuleError = "evaluating rule";
 
     public abstract KubeApiServer Server { get; }
@@ -34,7 +34,7 @@ public abstract class CrdFixture : IAsyncLifetime
         await server.Admin.OutputAsync("apply", validate ? "--validate=true" : "--validate=false", "-f", file);
         await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
 
-        // `kubectl explain` believes an older list of the server's resources. This makes it ask again.
+        // Refresh kubectl's discovery cache, which `kubectl explain` uses.
         await Eventually.TrueAsync(
             async () => (await server.Admin.OutputAsync("api-resources", "--api-group=colo.dev", "-o", "name")).Contains("replicatedvolumes", StringComparison.Ordinal),
             "the server lists the resource");
@@ -44,7 +44,6 @@ public abstract class CrdFixture : IAsyncLifetime
 
     public abstract Task EnsureNamespaceAsync(string name);
 
-    /// <param name="dryRun">Everything is checked and nothing stored.</param>
     public Task<KubeAnswer> CreateAsync(string space, JsonNode volume, bool dryRun = false) =>
         SendAsync(HttpMethod.Post, Volumes(space) + (dryRun ? "?dryRun=All" : ""), volume);
 
@@ -57,7 +56,7 @@ public abstract class CrdFixture : IAsyncLifetime
 
     protected abstract Task StartAsync();
 
-    /// <summary>A rule that ends in an error is a fault of the rule, whatever a test expects of the answer.</summary>
+    /// <summary>Fails the test if a rule ends in an evaluation error, whatever response the test expects.</summary>
     private async Task<KubeAnswer> SendAsync(
         HttpMethod method, string path, JsonNode? body = null, string contentType = "application/json", KubeUser? user = null)
     {
@@ -85,7 +84,7 @@ public sealed class OldestKubernetes : CrdFixture
     protected override Task StartAsync() => Kube.InitializeAsync().AsTask();
 }
 
-/// <summary>The custom resources, rules and admission policies of a current Kubernetes (1.36 or later), with the policies of config/admission.</summary>
+/// <summary>An API server for custom resources (1.36 or later) with the policies of config/admission.</summary>
 public sealed class CurrentKubernetes : CrdFixture
 {
     private readonly TempDirectory policies = new();

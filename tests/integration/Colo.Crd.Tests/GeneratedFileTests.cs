@@ -4,7 +4,6 @@ using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>crds/ is what the classes say, byte by byte.</summary>
 public sealed class GeneratedFileTests
 {
     [Fact]
@@ -15,7 +14,7 @@ public sealed class GeneratedFileTests
         File.ReadAllText(Path.Combine(Built.Repository, "docs", "api.md")).ShouldBe(FieldReference.ToMarkdown(), "run `make crds`");
 
     [Fact]
-    public void Every_field_says_what_it_is_for()
+    public void Every_field_has_a_description()
     {
         JsonObject schema = (JsonObject)ReplicatedVolumeCrd.ToJson()["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!;
         Undescribed(schema, "").ShouldBe([".metadata"]);

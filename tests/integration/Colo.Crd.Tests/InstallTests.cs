@@ -13,7 +13,7 @@ public abstract class InstallTests(CrdFixture crd)
         conditions["Established"].ShouldBe("True");
         conditions["NamesAccepted"].ShouldBe("True");
 
-        // The server sets this condition only where something is wrong.
+        // The server sets this condition only if something is wrong.
         conditions.ShouldNotContainKey("NonStructuralSchema");
     }
 

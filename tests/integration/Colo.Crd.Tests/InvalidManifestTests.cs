@@ -5,7 +5,6 @@ using Colo.Testing.Kube;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>Every way to write a wrong spec, and who refuses it: the schema on any server, or a rule.</summary>
 public abstract class InvalidManifestTests(CrdFixture crd)
 {
     [Theory]
@@ -62,7 +61,7 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     [InlineData("Disk_1")]
     [InlineData("disk.1")]
     [InlineData("a0123456789012345678901234567890123456789012345678901234567890123")]
-    public async Task A_name_that_is_no_export_name_is_refused(string name)
+    public async Task A_name_that_is_not_a_valid_export_name_is_rejected(string name)
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume("{'size': '1Gi'}", name), dryRun: true);
         answer.IsSuccess.ShouldBeFalse();
@@ -77,13 +76,10 @@ public abstract class InvalidManifestTests(CrdFixture crd)
         (await crd.CreateAsync("default", volume, dryRun: true)).Causes.ShouldContain(c => c.StartsWith("spec: Required value", StringComparison.Ordinal));
     }
 
-    /// <summary>
-    /// What no schema can say is said by rules (CEL). A server before 1.30 takes these manifests; that they are refused there is the
-    /// operator's work, and the rule that it asks is asked here in C#.
-    /// </summary>
+    /// <summary>A server without CEL accepts these manifests. The operator then finds the broken rule in C#.</summary>
     [Theory]
     [MemberData(nameof(OnlyRules))]
-    public async Task Only_a_rule_refuses_it_which_CEL_says_on_servers_that_know_it_and_VolumeRules_on_all(string spec, string path)
+    public async Task CEL_and_VolumeRules_both_reject_it(string spec, string path)
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume(spec), dryRun: true);
         if (crd.KnowsRules)

@@ -6,8 +6,7 @@ using Colo.Testing.Kube;
 namespace Colo.Crd.Tests;
 
 /// <summary>
-/// Volumes that are older than a rule. If the API server refused to write the status of one, its record could not change any more: after the
-/// next loss of a secondary the guest's writes would wait for ever.
+/// The status of a volume that is older than a rule must stay writable. Otherwise its guest hangs after the next loss of the secondary.
 /// </summary>
 public sealed class OlderVolumeTests
 {

@@ -26,11 +26,11 @@ public abstract class ServerSideApplyTests(CrdFixture crd)
         (await crd.Admin.JsonAsync("get", "rvol", "disk", "-n", space))["spec"]!["failover"]!["policy"]!.GetValue<string>().ShouldBe("Manual");
     }
 
-    /// <summary>By which entry servers of today merge what two managers apply; 1.20 keeps the keys and still takes the list as one value.</summary>
+    /// <summary>Current servers merge lists by these keys. Kubernetes 1.20 stores the keys but treats the list as atomic.</summary>
     [Theory]
     [InlineData("replicas", "node")]
     [InlineData("conditions", "type")]
-    public async Task A_list_of_the_status_says_what_its_entries_are_told_apart_by(string list, string key)
+    public async Task Lists_of_the_status_declare_their_keys(string list, string key)
     {
         JsonNode installed = await crd.Admin.JsonAsync("get", "crd", "replicatedvolumes.colo.dev");
         JsonNode schema = installed["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!["properties"]!["status"]!["properties"]![list]!;

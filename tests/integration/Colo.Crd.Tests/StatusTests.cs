@@ -47,7 +47,7 @@ public abstract class StatusTests(CrdFixture crd)
         string space = await NewVolumeAsync();
         KubeAnswer before = await crd.GetAsync(space, "disk");
 
-        // The object's own address: a status in it is left out. The status' address: a spec in it is.
+        // A write to the object ignores the status. A write to /status ignores the spec.
         await crd.PatchAsync(space, "disk", """{"status": {"phase": "Faulted"}, "spec": {"failover": {"policy": "Manual"}}}""");
         KubeAnswer written = await WriteStatusAsync(space, Full);
         await crd.PatchAsync(space, "disk", """{"spec": {"failover": {"policy": "Automatic"}}}""", "/status");
@@ -62,7 +62,7 @@ public abstract class StatusTests(CrdFixture crd)
     }
 
     [Fact]
-    public async Task A_status_of_nothing_but_initial_values_is_taken()
+    public async Task A_status_with_only_initial_values_is_accepted()
     {
         string space = await NewVolumeAsync();
         KubeAnswer written = await WriteStatusAsync(space, new ReplicatedVolumeStatus());
@@ -124,7 +124,7 @@ public abstract class StatusTests(CrdFixture crd)
         KubeAnswer answer = await crd.PatchAsync(space, "disk", $"{{\"status\": {status.Replace('\'', '"')}}}", "/status");
         answer.IsSuccess.ShouldBeFalse();
 
-        // Servers of today name the item of a list too.
+        // Current servers also name the index in the list.
         answer.Causes.ShouldContain(c => c.Replace("[0]", "", StringComparison.Ordinal).StartsWith(says, StringComparison.Ordinal), answer.Body.ToJsonString());
     }
 

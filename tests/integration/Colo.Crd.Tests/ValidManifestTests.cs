@@ -7,7 +7,6 @@ using Colo.Testing.Local;
 
 namespace Colo.Crd.Tests;
 
-/// <summary>What is right is taken, filled in with the classes' own defaults, and readable by them afterwards.</summary>
 public abstract class ValidManifestTests(CrdFixture crd)
 {
     public static TheoryData<string> Samples =>
@@ -35,7 +34,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     }
 
     [Fact]
-    public async Task The_least_volume_is_filled_in_with_the_defaults_of_the_classes()
+    public async Task A_minimal_volume_gets_the_defaults_of_the_classes()
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume("{'size': '1Gi'}"), dryRun: true);
         answer.IsSuccess.ShouldBeTrue(answer.Body.ToJsonString());
@@ -45,7 +44,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     }
 
     [Fact]
-    public async Task A_null_is_as_good_as_nothing()
+    public async Task A_null_field_counts_as_absent()
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume(
             "{'size': '1Gi', 'mode': null, 'buffer': null, 'failover': {'recoveryPoint': null, 'policy': null}, 'source': {'url': null}}"), dryRun: true);
@@ -67,8 +66,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     }
 
     /// <summary>
-    /// An object that the server stores and the operator cannot read would be in its way for ever. A server with rules refuses what
-    /// <see cref="VolumeRules"/> refuse, and nothing else.
+    /// The operator must be able to read every stored object. CEL must reject exactly what <see cref="VolumeRules"/> rejects.
     /// </summary>
     [Theory]
     [InlineData("{'size': 4096}")]
@@ -89,7 +87,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '0.000001ms'}}", "checkpoint.interval")] // the classes know no time below 100 ns, and read 0
     [InlineData("{'size': '1Gi', 'resync': {'maxBytesPerSecond': 9223372036854775807}}")]
     [InlineData("{'size': '1Gi', 'placement': {'nodeSelector': {'a': ''}, 'primaryNode': 'node-1.example.com'}}")]
-    public async Task What_the_schema_takes_the_classes_can_read(string spec, string? onlyTheServerRefuses = null)
+    public async Task The_classes_can_read_every_value_that_the_schema_accepts(string spec, string? onlyTheServerRefuses = null)
     {
         JsonObject volume = Given.Volume(spec);
         VolumeRule[] broken = [.. VolumeRules.All.Where(r => !r.Holds(Read(volume).Spec))];
@@ -97,7 +95,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
         answer.IsSuccess.ShouldBe(!crd.KnowsRules || (broken.Length == 0 && onlyTheServerRefuses is null), answer.Body.ToJsonString());
         if (answer.IsSuccess)
         {
-            // And what they write they can read.
+            // The serialized form must be readable again.
             string written = VolumeDocument.ToJson(Read(answer.Body));
             VolumeDocument.ToJson(VolumeDocument.FromJson<ReplicatedVolume>(written)).ShouldBe(written);
         }

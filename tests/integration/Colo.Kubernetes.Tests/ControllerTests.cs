@@ -28,7 +28,7 @@ public sealed class ControllerTests
                 runs.AddOrUpdate(key, 1, (_, n) => n + 1);
                 active.AddOrUpdate(key, 0, (_, n) => n - 1);
 
-                // Whoever fails is added again by the controller, while a test thread adds it too.
+                // The controller requeues a failed key while a test thread adds it too.
                 return Random.Shared.Next(4) == 0 ? throw new InvalidOperationException("chance") : ReconcileResult.Done;
             },
             async () =>

@@ -13,7 +13,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     public void Dispose() => client.Dispose();
 
     [Fact]
-    public async Task What_is_said_again_raises_the_count_of_one_Event_that_kubectl_shows()
+    public async Task A_repeated_Event_increases_the_count_that_kubectl_shows()
     {
         V1ObjectReference about = await AboutAsync();
         await using Recording recording = new(client, new EventRecorderOptions { Component = "colo-test", Instance = "node-a" });
@@ -35,7 +35,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task An_object_that_says_too_much_is_held_back_and_another_is_not()
+    public async Task The_rate_limit_applies_to_each_object_separately()
     {
         V1ObjectReference loud = await AboutAsync();
         V1ObjectReference quiet = await AboutAsync();
@@ -51,7 +51,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task An_Event_that_the_server_forgot_is_made_anew_with_its_count()
+    public async Task An_expired_Event_is_recreated_with_its_count()
     {
         V1ObjectReference about = await AboutAsync();
         await using Recording recording = new(client, new EventRecorderOptions { Component = "colo-test" });
@@ -63,7 +63,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task Recording_neither_throws_nor_waits_where_the_server_is_gone_and_sends_when_it_is_back()
+    public async Task Recording_neither_throws_nor_waits_while_the_server_is_down_and_sends_when_it_is_back()
     {
         V1ObjectReference about = await AboutAsync();
         await using Forwarder forwarder = new(kube.Server.Address);
@@ -82,7 +82,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task What_waits_at_a_shutdown_is_still_sent()
+    public async Task Queued_Events_are_sent_during_shutdown()
     {
         V1ObjectReference about = await AboutAsync();
         await using (Recording recording = new(client, new EventRecorderOptions { Component = "colo-test" }))

@@ -47,7 +47,7 @@ public sealed class FinalizerPatcherTests : IDisposable
         Resource<Widget> full = await widgets.GetAsync(seen.Key, default);
         full.Metadata.Finalizers.ShouldBe([Foreign, .. all], ignoreOrder: true);
 
-        // Half of them go while the others come again and a stranger takes his away.
+        // Half are removed while the rest are added again, and another controller removes its own.
         await Task.WhenAll([
             .. all.Take(3).Select(f => patcher.RemoveAsync(full, one => one == f, default)),
             .. all.Skip(3).Select(f => patcher.AddAsync(seen, f, default)),
@@ -65,7 +65,7 @@ public sealed class FinalizerPatcherTests : IDisposable
     }
 
     [Fact]
-    public async Task The_last_finalizer_of_a_deleted_object_lets_it_go_and_another_of_its_name_is_left_alone()
+    public async Task Removing_the_last_finalizer_completes_a_deletion_and_spares_a_recreated_object()
     {
         Resource<Widget> seen = (await patcher.AddAsync(await Widgets.CreateAsync(kube, client), Ours, default))!;
         await widgets.DeleteAsync(seen.Key, null, default);

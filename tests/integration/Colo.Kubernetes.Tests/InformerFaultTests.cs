@@ -6,7 +6,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes.Tests;
 
-/// <summary>What an informer makes of lost connections, forgotten versions and servers that come and go.</summary>
 public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
 {
     private static readonly InformerOptions Impatient = new()
@@ -34,7 +33,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await following.Informer.Synced;
         Resource<V1ConfigMap> former = following.Informer.Get(new ObjectKey(ns, "returns"))!;
 
-        // No watch gets through, so that all of this happens unseen; then the version is gone, once.
+        // The watches are blocked, so the informer misses these changes. Then its version expires once.
         await maps.DeleteAsync(new ObjectKey(ns, "goes"), null, default);
         await maps.DeleteAsync(former.Key, null, default);
         await CreateAsync(maps, ns, "returns", "comes");
@@ -43,20 +42,20 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
             ? form == "in the stream" ? ProxyAnswer.GoneInStream : ProxyAnswer.Gone
             : null;
 
-        await Eventually.TrueAsync(() => following.Told.Contains("+comes"), "the list after the expiry is told");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "the list after the expiry is told");
         following.Names.ShouldBe(["comes", "returns", "stays"]);
-        Told(following, "goes").ShouldBe(["+goes", "-goes"]);
-        Told(following, "returns").ShouldBe(["+returns", "-returns", "+returns"], "another object of that name is no change of the former");
-        Told(following, "stays").ShouldBe(["+stays"]);
+        Changes(following, "goes").ShouldBe(["+goes", "-goes"]);
+        Changes(following, "returns").ShouldBe(["+returns", "-returns", "+returns"], "another object of that name is no change of the former");
+        Changes(following, "stays").ShouldBe(["+stays"]);
         following.Informer.Get(former.Key)!.Uid.ShouldNotBe(former.Uid);
         following.Informer.Requests.Lists.ShouldBe(2);
 
         await CreateAsync(maps, ns, "later");
-        await Eventually.TrueAsync(() => following.Told.Contains("+later"), "the watch after that list works");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+later"), "the watch after that list works");
     }
 
     [Fact]
-    public async Task A_paged_list_whose_version_expires_in_the_middle_is_read_anew_and_whole()
+    public async Task A_paged_list_whose_version_expires_in_the_middle_is_read_again()
     {
         string ns = await kube.NewNamespaceAsync();
         await CreateAsync(Cluster.ConfigMaps(direct), ns, "a", "b", "c", "d", "e");
@@ -68,11 +67,11 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await using Following<V1ConfigMap> following =
             new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns, PageSize = 2 });
         await following.Informer.Synced;
-        following.Told.ShouldBe(["+a", "+b", "+c", "+d", "+e"], ignoreOrder: true);
+        following.Changes.ShouldBe(["+a", "+b", "+c", "+d", "+e"], ignoreOrder: true);
     }
 
     [Fact]
-    public async Task A_watch_that_goes_silent_is_opened_again_where_it_was()
+    public async Task An_idle_watch_resumes_from_its_last_version()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(direct);
@@ -81,22 +80,22 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
         await following.Informer.Synced;
         await CreateAsync(maps, ns, "goes");
-        await Eventually.TrueAsync(() => following.Told.Contains("+goes"), "the watch works");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+goes"), "the watch works");
 
         forwarder.Silence();
         await maps.DeleteAsync(new ObjectKey(ns, "goes"), null, default);
         await CreateAsync(maps, ns, "comes");
         int before = following.Informer.Requests.Watches;
         await Eventually.TrueAsync(() => following.Informer.Requests.Watches > before, "nobody said anything, so it asks again");
-        following.Told.ShouldBe(["+goes"]);
+        following.Changes.ShouldBe(["+goes"]);
         forwarder.Heal();
-        await Eventually.TrueAsync(() => following.Told.Contains("+comes"), "what happened meanwhile arrives");
-        following.Told.ShouldBe(["+goes", "-goes", "+comes"]);
+        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "what happened meanwhile arrives");
+        following.Changes.ShouldBe(["+goes", "-goes", "+comes"]);
         following.Informer.Requests.Lists.ShouldBe(1, "a watch that goes on from its version needs no list");
     }
 
     [Fact]
-    public async Task A_connection_that_died_without_a_word_is_replaced()
+    public async Task A_half_open_connection_is_replaced()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(direct);
@@ -107,13 +106,13 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         forwarder.Strand();
         await CreateAsync(maps, ns, "one");
 
-        // HTTP/2 puts every request into the one connection that is there: without pings this takes the minutes of TCP's retries.
-        await Eventually.TrueAsync(() => following.Told.Contains("+one"), "the informer finds a new connection");
+        // HTTP/2 sends every request over the existing connection. Without pings, TCP would retry for minutes.
+        await Eventually.TrueAsync(() => following.Changes.Contains("+one"), "the informer finds a new connection");
         following.Informer.Requests.Lists.ShouldBe(1);
     }
 
     [Fact]
-    public async Task A_watch_that_ends_at_once_again_and_again_is_not_asked_in_a_tight_loop()
+    public async Task A_watch_that_ends_at_once_is_not_retried_in_a_tight_loop()
     {
         string ns = await kube.NewNamespaceAsync();
         int asked = 0;
@@ -126,7 +125,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
         await Eventually.TrueAsync(() => asked >= 6, "it keeps asking");
 
-        // 200, 400, 800 ms, then a second each, all at least halved by jitter: less than that cannot be.
+        // The delays are 200, 400 and 800 ms, then one second each. Jitter can at most halve them.
         Stopwatch.GetElapsedTime(start).ShouldBeGreaterThan(TimeSpan.FromSeconds(1.5));
     }
 
@@ -149,8 +148,8 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
 
     private static bool IsWatch(string url) => url.Contains("watch=true", StringComparison.Ordinal);
 
-    private static IEnumerable<string> Told(Following<V1ConfigMap> following, string name) =>
-        following.Told.Where(t => t[1..] == name);
+    private static IEnumerable<string> Changes(Following<V1ConfigMap> following, string name) =>
+        following.Changes.Where(t => t[1..] == name);
 
     private static async Task CreateAsync(ResourceClient<V1ConfigMap> maps, string ns, params string[] names)
     {

@@ -10,7 +10,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes.Tests;
 
-/// <summary>What an informer makes of a real API server that works.</summary>
 public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
 {
     private readonly k8s.Kubernetes client = Cluster.Connect(kube.Server);
@@ -18,14 +17,14 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
     public void Dispose() => client.Dispose();
 
     [Fact]
-    public async Task An_object_that_is_created_changed_and_deleted_is_told_in_that_order()
+    public async Task An_object_that_is_created_changed_and_deleted_is_reported_in_that_order()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
         await maps.CreateAsync(ns, Cluster.ConfigMap("before"), default);
         await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns });
         await following.Informer.Synced;
-        following.Told.ShouldContain("+before", "Synced promises that the first list was told");
+        following.Changes.ShouldContain("+before", "Synced promises that the first list was reported");
 
         ObjectKey key = new(ns, "one");
         await maps.CreateAsync(ns, Cluster.ConfigMap("one"), default);
@@ -35,7 +34,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         (await maps.DeleteAsync(key, null, default)).ShouldBeTrue();
         await Eventually.TrueAsync(() => following.Informer.Get(key) is null, "the deletion arrives");
 
-        following.Told.Where(t => t.EndsWith("one", StringComparison.Ordinal)).ShouldBe(["+one", "~one", "-one"]);
+        following.Changes.Where(t => t.EndsWith("one", StringComparison.Ordinal)).ShouldBe(["+one", "~one", "-one"]);
         following.Informer.Requests.ShouldBe((1, 1));
     }
 
@@ -54,7 +53,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task An_object_whose_label_is_taken_away_is_gone_for_who_selects_by_it()
+    public async Task An_object_that_stops_matching_the_selector_is_reported_as_deleted()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
@@ -67,12 +66,12 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
 
         JsonObject patch = new() { ["metadata"] = new JsonObject { ["labels"] = new JsonObject { ["group"] = null } } };
         await maps.MergePatchAsync(new ObjectKey(ns, "mine"), patch, null, default);
-        await Eventually.TrueAsync(() => following.Told.Contains("-mine"), "it left the selection");
+        await Eventually.TrueAsync(() => following.Changes.Contains("-mine"), "it left the selection");
         following.Names.ShouldBeEmpty();
     }
 
     [Fact]
-    public async Task An_object_that_does_not_parse_is_told_of_and_hides_no_other()
+    public async Task An_object_that_does_not_parse_is_reported_and_hides_no_other()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
@@ -90,7 +89,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         informer.Get(new ObjectKey(ns, "bad")).ShouldBeNull();
         unreadable.ShouldBe(["bad"]);
 
-        // One that was readable stays as it was: a controller that takes it for deleted would do harm.
+        // The last readable version stays. A controller that considered the object deleted would do harm.
         await maps.MergePatchAsync(new ObjectKey(ns, "good"), Cluster.ValuePatch("few"), null, default);
         await Eventually.TrueAsync(() => unreadable.Count == 2, "the second is told");
         informer.Get(new ObjectKey(ns, "good"))!.Value.Data.Value.ShouldBe(3);
@@ -126,8 +125,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         unreadable[0].Reason.ShouldContain("at most 4 KiB are allowed");
     }
 
-    /// <summary>The API server stores times of year 0, which .NET does not have, and values that are nested deeper than .NET reads by default. Everybody
-    /// who may change an object can write them.</summary>
+    /// <summary>Any user who may edit an object can store a time of year 0 or very deep nesting. .NET reads neither by default.</summary>
     [Fact]
     public async Task Objects_that_only_the_API_server_can_read_hide_no_other()
     {
@@ -175,7 +173,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         following.Informer.Changed += _ => throw new InvalidOperationException("a bug of the handler");
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("one"), default);
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("two"), default);
-        await Eventually.TrueAsync(() => following.Told.Contains("+two"), "the second is told after the first one's handler threw");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+two"), "the second is told after the first one's handler threw");
     }
 
     [Fact]

@@ -88,7 +88,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task The_age_that_a_Lease_claims_counts_for_nothing()
+    public async Task The_timestamps_in_a_Lease_are_ignored()
     {
         string ns = await kube.NewNamespaceAsync();
         JsonObject ancient = new()
@@ -111,7 +111,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task A_Lease_that_somebody_labels_or_deletes_makes_no_second_leader()
+    public async Task Labelling_or_deleting_the_Lease_creates_no_second_leader()
     {
         string ns = await kube.NewNamespaceAsync();
         await using Candidate first = new(client, ns, "first", TimeProvider.System);
@@ -145,7 +145,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task Who_finds_its_own_name_on_the_Lease_was_started_again_and_takes_it_at_once()
+    public async Task A_restarted_leader_takes_its_own_Lease_at_once()
     {
         string ns = await kube.NewNamespaceAsync();
         await new ResourceClient<V1Lease>(client, ResourceTypes.Leases).CreateAsync(
@@ -165,7 +165,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task A_holder_of_whose_end_there_is_other_evidence_is_replaced_long_before_its_Lease_is_over()
+    public async Task A_holder_that_is_known_to_be_gone_is_replaced_before_its_Lease_expires()
     {
         string ns = await kube.NewNamespaceAsync();
         await using Forwarder forwarder = new(kube.Server.Address);
@@ -212,7 +212,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     private async Task<V1Lease> LeaseAsync(string ns) =>
         (await new ResourceClient<V1Lease>(client, ResourceTypes.Leases).GetAsync(new ObjectKey(ns, "colo"), default)).Value;
 
-    /// <summary>A candidate whose work is to act every few milliseconds, each time asking first whether it leads.</summary>
+    /// <summary>A candidate that acts every few milliseconds, and checks IsLeader before each action.</summary>
     private sealed class Candidate : IAsyncDisposable
     {
         private readonly CancellationTokenSource stop = new();
@@ -254,7 +254,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
             }
             catch (LeadershipLostException)
             {
-                // Told by LostReason.
+                // LostReason reports it.
             }
 
             stop.Dispose();
@@ -264,7 +264,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         {
             while (!token.IsCancellationRequested)
             {
-                // Before it asks: this act was then within the deadline, however long the scheduler takes afterwards.
+                // Take the time before the check, so that it lies within the deadline even if the thread is delayed.
                 long now = Stopwatch.GetTimestamp();
                 if (election.IsLeader)
                 {
@@ -278,7 +278,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         }
     }
 
-    /// <summary>The system's clock, and a jump: what a process sees that was stopped and continued.</summary>
+    /// <summary>The system clock plus a jump, as a process sees it after SIGSTOP and SIGCONT.</summary>
     private sealed class JumpingTime : TimeProvider
     {
         private long ahead;

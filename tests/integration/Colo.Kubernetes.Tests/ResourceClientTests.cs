@@ -5,7 +5,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes.Tests;
 
-/// <summary>Every kind of refusal, as the real server words it.</summary>
 public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
 {
     private readonly k8s.Kubernetes client = Cluster.Connect(kube.Server);
@@ -25,7 +24,7 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
         (await maps.DeleteAsync(new ObjectKey(ns, "nobody"), null, default)).ShouldBeFalse();
         (await KindAsync(() => maps.CreateAsync(ns, Cluster.ConfigMap("one"), default))).ShouldBe(ApiErrorKind.AlreadyExists);
         (await KindAsync(() => maps.CreateAsync(ns, Cluster.ConfigMap("No Name"), default))).ShouldBe(ApiErrorKind.Invalid);
-        (await KindAsync(() => maps.DeleteAsync(key, new DeleteOptions { Uid = "another" }, default))).ShouldBe(ApiErrorKind.Conflict);
+        (await KindAsync(() => maps.DeleteAsync(key, uid: "another", default))).ShouldBe(ApiErrorKind.Conflict);
 
         JsonArray failing = [new JsonObject { ["op"] = "test", ["path"] = "/data/value", ["value"] = "9" }];
         (await KindAsync(() => maps.JsonPatchAsync(key, failing, null, default))).ShouldBe(ApiErrorKind.Invalid);
@@ -34,11 +33,11 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
         stale["metadata"]!["resourceVersion"] = map.ResourceVersion;
         await maps.ReplaceAsync(key, stale.DeepClone(), null, default);
         (await KindAsync(() => maps.ReplaceAsync(key, stale, null, default))).ShouldBe(ApiErrorKind.Conflict);
-        (await maps.DeleteAsync(key, new DeleteOptions { Uid = map.Uid }, default)).ShouldBeTrue();
+        (await maps.DeleteAsync(key, uid: map.Uid, default)).ShouldBeTrue();
     }
 
     [Fact]
-    public async Task Who_may_not_is_told_so()
+    public async Task A_request_without_permission_is_forbidden()
     {
         string kubeconfig = await kube.Server.KubeconfigForUserAsync("nobody-in-particular");
         using k8s.Kubernetes stranger = KubernetesConnection.Open(KubernetesConnection.FindConfiguration(kubeconfig));
@@ -51,7 +50,7 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task No_answer_within_the_bound_is_unreachable_and_the_callers_own_cancellation_is_not()
+    public async Task A_timeout_is_unreachable_and_the_callers_own_cancellation_is_not()
     {
         await using Forwarder forwarder = new(kube.Server.Address);
         using k8s.Kubernetes through = Cluster.Connect(kube.Server, forwarder.Address);
@@ -89,18 +88,6 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
         forwarder.Silence();
         (await items.MoveNextAsync()).ShouldBeTrue();
         (await Should.ThrowAsync<ApiException>(async () => await items.MoveNextAsync())).Kind.ShouldBe(ApiErrorKind.Unreachable);
-    }
-
-    [Fact]
-    public async Task An_apply_creates_changes_and_respects_another_manager()
-    {
-        string ns = await kube.NewNamespaceAsync();
-        ResourceClient<V1ConfigMap> ours = new(client, ResourceTypes.ConfigMaps) { FieldManager = "ours" };
-        ResourceClient<V1ConfigMap> theirs = new(client, ResourceTypes.ConfigMaps) { FieldManager = "theirs" };
-        ObjectKey key = new(ns, "one");
-        (await ours.ApplyAsync(key, Cluster.ConfigMap("one", "1"), force: false, default)).Value.Data["value"].ShouldBe("1");
-        (await KindAsync(() => theirs.ApplyAsync(key, Cluster.ConfigMap("one", "2"), force: false, default))).ShouldBe(ApiErrorKind.Conflict);
-        (await theirs.ApplyAsync(key, Cluster.ConfigMap("one", "2"), force: true, default)).Value.Data["value"].ShouldBe("2");
     }
 
     [Fact]

@@ -5,7 +5,7 @@ using k8s.Models;
 
 namespace Colo.Kubernetes.Tests;
 
-/// <summary>An API server of one's own that is stopped, frozen and compacted under informers.</summary>
+/// <summary>Stops, freezes and compacts a dedicated API server while informers run.</summary>
 public sealed class ServerRestartTests
 {
     private static readonly InformerOptions Impatient = new()
@@ -47,13 +47,13 @@ public sealed class ServerRestartTests
                 $"round {round}: the copy is what the server has");
         }
 
-        following.Told.Count(t => t[0] == '+').ShouldBe(60);
-        following.Told.Count(t => t[0] == '-').ShouldBe(30);
-        following.Told.GroupBy(t => t).ShouldAllBe(g => g.Key[0] == '~' || g.Count() == 1);
+        following.Changes.Count(t => t[0] == '+').ShouldBe(60);
+        following.Changes.Count(t => t[0] == '-').ShouldBe(30);
+        following.Changes.GroupBy(t => t).ShouldAllBe(g => g.Key[0] == '~' || g.Count() == 1);
     }
 
     [Fact]
-    public async Task A_server_that_is_stopped_frozen_and_started_again_is_followed_on()
+    public async Task An_informer_survives_a_stopped_frozen_and_restarted_server()
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
         using k8s.Kubernetes client = Cluster.Connect(server);
@@ -69,16 +69,16 @@ public sealed class ServerRestartTests
         following.Informer.List().Count.ShouldBe(3, "what was known stays known");
         await server.StartAgainAsync();
         await CreateAsync(maps, 3, 1);
-        await Eventually.TrueAsync(() => following.Told.Contains("+map-3"), "followed on after the restart");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+map-3"), "followed on after the restart");
 
         await server.FreezeAsync();
         int watches = following.Informer.Requests.Watches;
         await Eventually.TrueAsync(() => following.Informer.Requests.Watches > watches, "a frozen server is noticed");
         await server.ThawAsync();
         await CreateAsync(maps, 4, 1);
-        await Eventually.TrueAsync(() => following.Told.Contains("+map-4"), "followed on after the thaw");
-        following.Told.Count(t => t[0] == '-').ShouldBe(0);
-        following.Told.GroupBy(t => t).ShouldAllBe(g => g.Count() == 1);
+        await Eventually.TrueAsync(() => following.Changes.Contains("+map-4"), "followed on after the thaw");
+        following.Changes.Count(t => t[0] == '-').ShouldBe(0);
+        following.Changes.GroupBy(t => t).ShouldAllBe(g => g.Count() == 1);
     }
 
     private static Task CreateAsync(ResourceClient<V1ConfigMap> maps, int from, int count) =>
@@ -90,8 +90,8 @@ public sealed class ServerRestartTests
             () => maps.DeleteAsync(new ObjectKey("default", $"map-{i}"), null, token), done: ApiErrorKind.NotFound));
 
     /// <summary>
-    /// A connection from before a restart breaks at its first use, and whether that write got through is not known: then its repetition is
-    /// answered with <paramref name="done"/>.
+    /// Retries a write on a connection that the restart broke. If the first attempt was applied, the retry fails with <paramref
+    /// name="done"/>.
     /// </summary>
     private static Task RetryAsync(Func<Task> write, ApiErrorKind done) => Eventually.TrueAsync(
         async () =>

@@ -12,7 +12,7 @@ public sealed class StatusWriterTests : IDisposable
     private readonly k8s.Kubernetes client;
     private readonly ResourceClient<Widget> widgets;
 
-    /// <summary>Stands still: what a condition's time becomes is what the test set.</summary>
+    /// <summary>A fake clock, so that the test controls the times of conditions.</summary>
     private readonly FakeTimeProvider time = new(new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero));
     private readonly StatusWriter<Widget> writer;
 
@@ -27,7 +27,7 @@ public sealed class StatusWriterTests : IDisposable
     public void Dispose() => client.Dispose();
 
     [Fact]
-    public async Task A_status_is_written_once_and_not_again_where_nothing_changed()
+    public async Task A_status_is_written_once_and_not_again_if_nothing_changed()
     {
         Resource<Widget> seen = await Widgets.CreateAsync(kube, client);
         WidgetStatus desired = new() { Phase = "Ready", Disk = new WidgetDisk(5, "a"), Conditions = [new WidgetCondition("Ready", "True")] };
@@ -40,7 +40,7 @@ public sealed class StatusWriterTests : IDisposable
         second.Outcome.ShouldBe(StatusWriteOutcome.Unchanged);
         (await widgets.GetAsync(seen.Key, default)).ResourceVersion.ShouldBe(first.Latest.ResourceVersion, "nothing was sent");
 
-        // Whoever still has the object from before the first write finds out that it is written already.
+        // A caller with the outdated object finds that the status is already written.
         StatusWriteResult<Widget> stale = await Advancing(() => writer.WriteAsync(seen, desired, default));
         stale.Outcome.ShouldBe(StatusWriteOutcome.Unchanged);
         stale.Latest!.ResourceVersion.ShouldBe(first.Latest.ResourceVersion);

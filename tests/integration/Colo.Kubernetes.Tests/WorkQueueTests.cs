@@ -58,7 +58,7 @@ public sealed class WorkQueueTests : IDisposable
     }
 
     [Fact]
-    public void The_backoff_of_a_key_doubles_up_to_its_cap_and_begins_anew_when_it_is_forgotten()
+    public void The_backoff_of_a_key_doubles_up_to_its_cap_and_Forget_resets_it()
     {
         double[] waits = [.. Enumerable.Range(0, 12).Select(_ => SecondsUntilRetried(A))];
         waits[0].ShouldBe(0.1, 0.011);
@@ -83,9 +83,9 @@ public sealed class WorkQueueTests : IDisposable
     }
 
     [Fact]
-    public void A_key_that_nobody_took_cannot_be_done() => Should.Throw<InvalidOperationException>(() => queue.Done(A));
+    public void Done_throws_for_a_key_that_was_not_taken() => Should.Throw<InvalidOperationException>(() => queue.Done(A));
 
-    /// <summary>Against a model: what is asked for and not taken since will be handed out; what is being worked on is not.</summary>
+    /// <summary>Compares the queue with a model: every pending key is handed out, unless a worker holds it.</summary>
     [Fact]
     public void No_order_of_calls_loses_a_key_doubles_it_or_hands_it_to_two()
     {

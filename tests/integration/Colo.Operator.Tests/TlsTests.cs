@@ -30,10 +30,10 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Theory]
-    [InlineData("foreign", "is not of the authority that is trusted here")]
+    [InlineData("foreign", "is not signed by a trusted CA")]
     [InlineData("expired", "not now")]
-    [InlineData("another node", "its certificate is for other.colo-agent; needed is")]
-    [InlineData("operator", "its certificate is for colo-operator; needed is")]
+    [InlineData("another node", "its certificate is for other.colo-agent, but must be for")]
+    [InlineData("operator", "its certificate is for colo-operator, but must be for")]
     public async Task An_agents_bad_certificate_is_named_and_costs_no_write(string fault, string words)
     {
         StartSecureOperator();
@@ -60,9 +60,9 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Theory]
-    [InlineData("foreign", "is not of the authority that is trusted here")]
+    [InlineData("foreign", "is not signed by a trusted CA")]
     [InlineData("expired", "this side's own certificate (CN=colo-operator) is valid from")]
-    [InlineData("agent", "needed is colo-operator")]
+    [InlineData("agent", "must be for colo-operator")]
     public async Task The_operators_bad_certificate_is_named_and_costs_no_write(string fault, string words)
     {
         OperatorProcess first = StartSecureOperator();

@@ -5,10 +5,7 @@ using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>
-/// What the chart and config/ render is taken by a real kube-apiserver of the oldest version that is supported. By server-side apply:
-/// it refuses a field that a kind does not have, where a plain create drops it silently.
-/// </summary>
+/// <summary>A real kube-apiserver accepts the rendered manifests. Server-side apply is used because it rejects unknown fields.</summary>
 public sealed class AcceptedTests(InstalledChart cluster)
 {
     private const string Version = "1.20.2";

@@ -4,8 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>A real API server (1.20.2) on which `helm install` installed the chart with its defaults, but for the admission policies that it cannot have.
-/// Nothing runs its pods.</summary>
+/// <summary>An API server (1.20.2) with the chart installed, without admission policies. No pods run.</summary>
 public sealed class InstalledChart : IAsyncLifetime
 {
     /// <summary>Kubernetes 1.20 does not know the CEL rules of the CRD. Without validation, it drops them.</summary>
@@ -25,7 +24,6 @@ public sealed class InstalledChart : IAsyncLifetime
     }
 
     /// <param name="verb">install or upgrade.</param>
-    /// <param name="arguments">More of helm's.</param>
     public Task<ToolResult> InstallAsync(string verb, params IReadOnlyList<string> arguments) =>
         HelmAsync([verb, ColoChart.Release, ColoChart.Folder, .. ColoChart.WithoutPolicies, .. WithoutValidation, .. arguments]);
 

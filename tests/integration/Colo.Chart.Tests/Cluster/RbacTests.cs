@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>What the two service accounts may do on a real API server, by the chart's own roles: this, and nothing else.</summary>
+/// <summary>The chart's roles give the two service accounts exactly the listed rights.</summary>
 public sealed class RbacTests(InstalledChart cluster)
 {
     private const string Operator = "colo-operator";
@@ -13,7 +13,7 @@ public sealed class RbacTests(InstalledChart cluster)
     private const string Requests = "certificatesigningrequests.certificates.k8s.io";
     private const string Leases = "leases.coordination.k8s.io";
 
-    /// <summary>"-": in no namespace. RESOURCE/SUBRESOURCE, or RESOURCE=NAME of one.</summary>
+    /// <summary>"-" means cluster scope. A resource may be written as RESOURCE/SUBRESOURCE or RESOURCE=NAME.</summary>
     private static readonly (string Who, string Verbs, string Resource, string Namespace)[] Allowed =
     [
         (Operator, "get,list,watch,update,patch", Volumes, "vms"),
@@ -68,13 +68,13 @@ public sealed class RbacTests(InstalledChart cluster)
     ];
 
     [Fact]
-    public async Task Each_may_do_what_it_needs() => (await AnswersAsync(Allowed)).Where(a => !a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
+    public async Task Operator_and_agent_have_the_rights_that_they_need() => (await AnswersAsync(Allowed)).Where(a => !a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
 
     [Fact]
-    public async Task Neither_may_do_more() => (await AnswersAsync(Refused)).Where(a => a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
+    public async Task Operator_and_agent_have_no_other_rights() => (await AnswersAsync(Refused)).Where(a => a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
 
     [Fact]
-    public async Task Whoever_freezes_guests_is_told_to_by_a_value()
+    public async Task The_right_to_freeze_guests_needs_a_chart_value()
     {
         Manifest role = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "kubevirt.freeze=true")).Single(m => m.Id == "ClusterRole/colo-operator");
         role.Content["rules"]!.AsArray()[^1]!.ToJsonString().ShouldContain("virtualmachineinstances/freeze");
@@ -114,7 +114,7 @@ public sealed class RbacTests(InstalledChart cluster)
         return [.. questions.Zip(answers, (q, a) => ($"{q.Who} {q.Verb} {q.Resource} in {q.Namespace}", a))];
     }
 
-    /// <summary>What `kubectl auth can-i` asks, many at once.</summary>
+    /// <summary>Checks many rights at once, like `kubectl auth can-i`.</summary>
     private async Task<bool[]> ReviewAsync((string Who, string Verb, string Resource, string Namespace)[] questions)
     {
         JsonArray reviews = [.. questions.Select(q =>

@@ -4,7 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>The life of a release on a real API server: what an upgrade keeps, what it renews, what stays after it is gone.</summary>
+/// <summary>Installs, upgrades and uninstalls a release on a real API server.</summary>
 public sealed class ReleaseTests
 {
     [Fact]

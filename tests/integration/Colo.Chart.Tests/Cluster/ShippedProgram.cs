@@ -7,8 +7,7 @@ using Colo.Testing.Local;
 namespace Colo.Chart.Tests.Cluster;
 
 /// <summary>
-/// A process as the chart would start it: with the arguments of its container, the certificates of its Secret and the token of its service
-/// account. Only what a kubelet would fill in is filled in here: the downward API and the mounts.
+/// Runs a program with the chart's arguments, certificates and service account. It emulates the downward API and the mounts.
 /// </summary>
 internal sealed class ShippedProgram : IAsyncDisposable
 {
@@ -27,7 +26,7 @@ internal sealed class ShippedProgram : IAsyncDisposable
 
     public bool HasExited => process.Process.HasExited;
 
-    /// <summary>Of one node: its directories under <paramref name="root"/> (short: it holds sockets), its ports free ones.</summary>
+    /// <summary>Starts an agent on free ports. <paramref name="root"/> must be short, because it holds unix sockets.</summary>
     public static async Task<ShippedProgram> StartAgentAsync(InstalledChart cluster, string node, string root)
     {
         int metrics = LoopbackPort.FindFree();
@@ -44,7 +43,7 @@ internal sealed class ShippedProgram : IAsyncDisposable
     {
         int metrics = LoopbackPort.FindFree();
 
-        // On a machine that is busy with other tests a leader may be late; here nobody would start it again.
+        // On a busy machine the leader may miss a renewal, and no kubelet would restart it here.
         Manifest deployment = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"operator.port={metrics}", "--set", "operator.leaderLease=60s")).Single(m => m.Kind == "Deployment");
         return await StartAsync(cluster, "operator", deployment, "operator-0", root, $"127.0.0.1:{metrics}");
     }

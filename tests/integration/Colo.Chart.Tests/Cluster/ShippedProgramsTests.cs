@@ -5,10 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>
-/// The chart and the programs fit: real processes, with the chart's arguments, certificates, service accounts and roles, make a volume
-/// that is protected, and export what the dashboards show.
-/// </summary>
+/// <summary>With the chart's configuration, the real programs protect a volume and export the metrics of the dashboards.</summary>
 public sealed class ShippedProgramsTests(InstalledChart cluster)
 {
     [Fact]

@@ -1,6 +1,6 @@
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>Kinds of other projects that the chart can make objects of; schemas that hold anything, since theirs are not ours to test.</summary>
+/// <summary>CRDs without a schema for the kinds of other projects that the chart creates.</summary>
 internal static class StandInCrds
 {
     public static string Yaml { get; } = string.Join("\n---\n", new[]

@@ -18,7 +18,7 @@ internal sealed record TlsSecret(string CertificatePem, string KeyPem, string Au
 
     public static TlsSecret Of(JsonNode secret) => new(Text(secret, "tls.crt"), Text(secret, "tls.key"), Text(secret, "ca.crt"));
 
-    /// <summary>Key and certificate fit, the authority vouches for them, as server and as client, under that name.</summary>
+    /// <summary>Asserts that the key matches, and that the CA signed the certificate for this name as server and client.</summary>
     public void ShouldBeUsableAs(string dnsName)
     {
         using X509Certificate2 certificate = X509Certificate2.CreateFromPem(CertificatePem, KeyPem);

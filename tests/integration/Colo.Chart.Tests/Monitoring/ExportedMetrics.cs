@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Chart.Tests.Monitoring;
 
-/// <summary>What /metrics of a process offers: names as a query may say them, with _bucket, _sum and _count of a histogram.</summary>
+/// <summary>The metric names that a process exports, including _bucket, _sum and _count of histograms.</summary>
 internal static partial class ExportedMetrics
 {
     public static IReadOnlySet<string> NamesIn(string text)

@@ -21,7 +21,7 @@ public sealed class PrometheusTests(RunningVolume volume)
             await prometheus.QueryAsync(query);
         }
 
-        // The third target is nobody, and there is no operator: these two wait, and no other once both agents were seen.
+        // The third target does not exist, and no operator runs. Once both agents are scraped, only these two alerts are pending.
         await Eventually.TrueAsync(
             async () => (await prometheus.AlertsAsync()).SequenceEqual(["ColoAgentDown", "ColoOperatorDown"]), "two alerts are pending");
     }

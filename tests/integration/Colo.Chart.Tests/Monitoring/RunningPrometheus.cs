@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Chart.Tests.Monitoring;
 
-/// <summary>A real Prometheus with the shipped rules, which scrapes and evaluates every second; configured as the PodMonitors say.</summary>
+/// <summary>A real Prometheus with the chart's rules and scrape settings. It scrapes and evaluates every second.</summary>
 internal sealed class RunningPrometheus : IAsyncDisposable
 {
     private readonly TempDirectory folder = new();
@@ -31,7 +31,7 @@ internal sealed class RunningPrometheus : IAsyncDisposable
         }
     }
 
-    /// <returns>The first value; null where there is none. An expression that it refuses fails the test.</returns>
+    /// <returns>The first value, or null. An invalid expression fails the test.</returns>
     public async Task<double?> QueryAsync(string expression)
     {
         using HttpResponseMessage answer = await http.GetAsync(new Uri("/api/v1/query?query=" + Uri.EscapeDataString(expression), UriKind.Relative));
@@ -41,7 +41,7 @@ internal sealed class RunningPrometheus : IAsyncDisposable
         return result.Count == 0 ? null : double.Parse((string)result[0]!["value"]![1]!, CultureInfo.InvariantCulture);
     }
 
-    /// <summary>Names of the alerts that wait or fire, each once, in order.</summary>
+    /// <summary>The sorted, distinct names of pending and firing alerts.</summary>
     public async Task<string[]> AlertsAsync() =>
     [
         .. JsonNode.Parse(await http.GetStringAsync(new Uri("/api/v1/alerts", UriKind.Relative)))!["data"]!["alerts"]!.AsArray()

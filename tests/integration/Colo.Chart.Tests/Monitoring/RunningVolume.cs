@@ -4,7 +4,7 @@ using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Monitoring;
 
-/// <summary>A protected volume on two real agent processes, with something written to it: what is there to be scraped.</summary>
+/// <summary>A protected volume with some writes on two real agents, as a source of metrics.</summary>
 public sealed partial class RunningVolume : IAsyncLifetime
 {
     private readonly TempDirectory directory = new();

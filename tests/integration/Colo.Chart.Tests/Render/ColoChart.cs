@@ -10,10 +10,10 @@ internal static class ColoChart
     public const string Release = "colo-operator";
     public const string Namespace = "colo-system";
 
-    /// <summary>What helm takes for a cluster where none is named: today's.</summary>
+    /// <summary>Helm's default Kubernetes version.</summary>
     public const string Newest = "1.35";
 
-    /// <summary>What a cluster before 1.30 needs: it has no admission policies.</summary>
+    /// <summary>Kubernetes 1.20 has no admission policies.</summary>
     public static IReadOnlyList<string> WithoutPolicies { get; } = ["--set", "admissionPolicy.enabled=false"];
 
     public static string Folder { get; } = Path.Combine(Built.Repository, "charts", "colo-operator");
@@ -23,7 +23,6 @@ internal static class ColoChart
     public static async Task<ToolResult> HelmAsync(params IReadOnlyList<string> arguments) =>
         await Tool.RunAsync(await KubePrograms.PathOfAsync("helm"), arguments);
 
-    /// <summary>The text that `helm template` gives for a cluster of that version.</summary>
     public static Task<ToolResult> TryTemplateAsync(string kubeVersion, params IReadOnlyList<string> arguments) =>
         HelmAsync(["template", Release, Folder, "--namespace", Namespace, "--kube-version", kubeVersion, .. arguments]);
 

@@ -4,11 +4,10 @@ using Colo.Testing.Local;
 
 namespace Colo.Chart.Tests.Render;
 
-/// <summary>What `make manifests` writes is what is committed, and config/ is the chart said for kubectl.</summary>
 public sealed class DerivedFilesTests
 {
     [Fact]
-    public async Task Nobody_forgot_to_run_make_manifests()
+    public async Task The_generated_manifests_are_up_to_date()
     {
         using TempDirectory root = new();
         string chart = Path.Combine(root.Path, "charts");

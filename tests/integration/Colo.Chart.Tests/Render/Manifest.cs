@@ -5,7 +5,7 @@ using YamlDotNet.RepresentationModel;
 
 namespace Colo.Chart.Tests.Render;
 
-/// <summary>One object of Kubernetes as YAML says it.</summary>
+/// <summary>One Kubernetes object, parsed from YAML.</summary>
 internal sealed record Manifest(JsonObject Content)
 {
     public string ApiVersion => (string)Content["apiVersion"]!;

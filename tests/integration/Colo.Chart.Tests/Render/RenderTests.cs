@@ -3,7 +3,6 @@ using Colo.Testing;
 
 namespace Colo.Chart.Tests.Render;
 
-/// <summary>What the chart renders, for clusters from 1.20 to today's.</summary>
 public sealed class RenderTests
 {
     public static TheoryData<int> AllMinorVersions => [20, .. Enumerable.Range(30, 6)];
@@ -62,7 +61,7 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task Every_object_says_whose_it_is()
+    public async Task Every_object_has_the_standard_labels()
     {
         foreach (Manifest manifest in (await ColoChart.TemplateAsync(ColoChart.Newest, ColoChart.Everything)).Where(m => m.Kind != "CustomResourceDefinition"))
         {
@@ -87,7 +86,7 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task An_agent_sees_of_its_node_the_network_the_pools_the_sockets_and_the_buffers_only()
+    public async Task An_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
             ColoChart.Newest, "--set-json", """agent.pools=[{"name":"default","path":"/var/lib/colo/default"},{"name":"fast","path":"/mnt/nvme","type":"Directory"}]"""))
@@ -162,7 +161,7 @@ public sealed class RenderTests
     [InlineData("none", 0, 0)]
     [InlineData("selfSigned", 3, 0)]
     [InlineData("certManager", 0, 3)]
-    public async Task Certificates_come_from_where_it_is_told(string mode, int secrets, int certificates)
+    public async Task The_TLS_mode_selects_the_source_of_certificates(string mode, int secrets, int certificates)
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"tls.mode={mode}");
         manifests.Count(m => m.Kind == "Secret").ShouldBe(secrets);
@@ -173,7 +172,7 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task An_issuer_of_ones_own_makes_both_certificates()
+    public async Task A_custom_issuer_issues_both_certificates()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
             ColoChart.Newest, "--set", "tls.mode=certManager", "--set", "tls.issuerRef.name=corp", "--set", "tls.issuerRef.kind=ClusterIssuer");
@@ -221,7 +220,7 @@ public sealed class RenderTests
             .ShouldBe(["Secret/colo-operator-authority", "Secret/colo-operator-ca", "Secret/colo-operator-operator-tls"]);
     }
 
-    /// <summary>Who can replace it commands every agent. Those who may edit Secrets have the authority's key already.</summary>
+    /// <summary>A user who can replace the CA controls every agent. Users who may edit Secrets already have its key.</summary>
     [Fact]
     public async Task The_authority_that_agents_trust_is_in_a_Secret_of_its_own_and_in_no_ConfigMap()
     {
@@ -233,7 +232,7 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task Certificates_of_the_nodes_own_are_taken_from_the_node_and_required_by_all()
+    public async Task Node_certificates_are_mounted_from_the_host_and_required()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "tls.agentHostPath=/etc/pki/colo");
         Manifest daemonSet = manifests.Single(m => m.Kind == "DaemonSet");

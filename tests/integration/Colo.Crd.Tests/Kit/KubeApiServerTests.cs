@@ -3,7 +3,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Crd.Tests.Kit;
 
-/// <summary>The test kit's own promises, on which every test against Kubernetes stands.</summary>
+/// <summary>Tests the API server fixture that all Kubernetes tests use.</summary>
 public sealed class KubeApiServerTests(OldestKubernetes oldest)
 {
     private readonly KubeApiServerFixture kube = oldest.Kube;
@@ -60,7 +60,7 @@ public sealed class KubeApiServerTests(OldestKubernetes oldest)
     }
 
     [Fact]
-    public async Task A_list_that_goes_on_after_compaction_is_told_that_its_place_is_gone()
+    public async Task A_continue_token_expires_after_compaction()
     {
         string space = await kube.NewNamespaceAsync();
         foreach (string name in (string[])["a", "b"])

@@ -4,10 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Kubernetes.Tests.Kit;
 
-/// <summary>
-/// An HTTP hop in front of the real API server, for what a real one cannot be made to do at a certain moment: everything is passed on,
-/// except where <see cref="Interfere"/> answers instead.
-/// </summary>
+/// <summary>An HTTP proxy for the API server. It forwards each request unless <see cref="Interfere"/> returns a response.</summary>
 internal sealed class ApiProxy : IAsyncDisposable
 {
     private readonly HttpListener listener = new();
@@ -113,6 +110,6 @@ internal sealed record ProxyAnswer(int Status, string Body)
 
     public static ProxyAnswer GoneInStream => new(200, $$"""{"type":"ERROR","object":{{Expired}}}""" + "\n");
 
-    /// <summary>A watch that ends before it says anything.</summary>
+    /// <summary>A watch that ends without any event.</summary>
     public static ProxyAnswer Empty => new(200, string.Empty);
 }

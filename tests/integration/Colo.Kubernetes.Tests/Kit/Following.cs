@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Kubernetes.Tests.Kit;
 
-/// <summary>An informer that runs, and every change that it told.</summary>
+/// <summary>A running informer and the changes that it reported.</summary>
 internal sealed class Following<T> : IAsyncDisposable
 {
     private readonly CancellationTokenSource stop = new();
@@ -20,8 +20,8 @@ internal sealed class Following<T> : IAsyncDisposable
 
     public Informer<T> Informer { get; }
 
-    /// <summary>"+name", "~name" and "-name" for created, changed and deleted, in the order told.</summary>
-    public IReadOnlyList<string> Told
+    /// <summary>"+name", "~name" and "-name" for created, changed and deleted, in order.</summary>
+    public IReadOnlyList<string> Changes
     {
         get
         {

@@ -3,10 +3,7 @@ using System.Net.Sockets;
 
 namespace Colo.Kubernetes.Tests.Kit;
 
-/// <summary>
-/// A TCP hop on the way to the API server that can be cut (connections closed, new ones refused) or go silent (connections stay, nothing
-/// passes), as networks do. Bytes pass untouched, so TLS is end to end.
-/// </summary>
+/// <summary>A TCP proxy for the API server that can close connections or drop their data. TLS stays end to end.</summary>
 internal sealed class Forwarder : IAsyncDisposable
 {
     private readonly int target;
@@ -29,7 +26,7 @@ internal sealed class Forwarder : IAsyncDisposable
 
     public Uri Address => new($"https://127.0.0.1:{port}");
 
-    /// <summary>Closes every connection and takes none.</summary>
+    /// <summary>Closes every connection and rejects new ones.</summary>
     public void Cut()
     {
         lock (guard)
@@ -41,7 +38,7 @@ internal sealed class Forwarder : IAsyncDisposable
         }
     }
 
-    /// <summary>What is sent from now on arrives nowhere, and nobody is told.</summary>
+    /// <summary>Drops all data from now on without an error.</summary>
     public void Silence()
     {
         lock (guard)
@@ -50,7 +47,7 @@ internal sealed class Forwarder : IAsyncDisposable
         }
     }
 
-    /// <summary>The connections that are there never carry anything again, as when a peer's machine died; new ones work.</summary>
+    /// <summary>Drops all data of the existing connections, as if the peer's machine had failed. New connections work.</summary>
     public void Strand()
     {
         lock (guard)

@@ -51,7 +51,7 @@ internal static class Widgets
         }
         """)!.AsObject();
 
-    /// <summary>Makes the type where it is not there yet, and one object of it.</summary>
+    /// <summary>Creates a widget, and the CRD if it is missing.</summary>
     public static async Task<Resource<Widget>> CreateAsync(KubeApiServerFixture kube, k8s.Kubernetes client, params string[] finalizers)
     {
         try
@@ -61,7 +61,7 @@ internal static class Widgets
         }
         catch (ApiException e) when (e.Kind == ApiErrorKind.AlreadyExists)
         {
-            // By another test.
+            // Another test created it.
         }
 
         string ns = await kube.NewNamespaceAsync();

@@ -245,8 +245,8 @@ public sealed class AgentWatcherTests
 
         await Eventually.TrueAsync(() => feed.Describe("trusted").Answers, "a certificate of our authority is trusted");
         await FaultAsync(feed, "late", "not now");
-        await FaultAsync(feed, "other", "is not of the authority that is trusted here");
-        await FaultAsync(feed, "misnamed", "is not for misnamed: its certificate is for colo-operator; needed is colo-agent");
+        await FaultAsync(feed, "other", "is not signed by a trusted CA");
+        await FaultAsync(feed, "misnamed", "is not for misnamed: its certificate is for colo-operator, but must be for colo-agent");
         await Eventually.TrueAsync(() => feed.Describe("node-n").Answers, "a certificate for one node is that node's");
         await FaultAsync(feed, "node-m", "is not for node-m: its certificate is for node-n.colo-agent");
         feed.Describe("node-m").Answers.ShouldBeFalse();
