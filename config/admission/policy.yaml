@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/admission-policy.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/admission-policy.yaml by `make manifests`. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -31,7 +31,7 @@ spec:
       expression: "has(object.status) ? object.status : {}"
     - name: primary
       expression: "has(variables.before.currentPrimary) ? variables.before.currentPrimary : ''"
-    # A primary sets initialized before its guest may write. It must never take that back: an empty disk could be served then.
+    # A primary sets initialized before its guest may write. Resetting it would allow an empty disk to be served.
     - name: changed
       expression: >-
         (variables.before.filter(f, !(f in variables.after) || variables.after[f] != variables.before[f])
@@ -55,12 +55,12 @@ spec:
         && variables.after.recordRevision == variables.before.recordRevision + 1
       reason: Forbidden
       message: recordRevision must rise by one with each change
-    # The longest one that a record can hold: a revision of 19 digits, a colon, and 64 characters.
+    # The maximum is a revision of 19 digits, a colon, and 64 characters.
     - expression: "!has(variables.after.recordContent) || size(variables.after.recordContent) <= 84"
       reason: Forbidden
       message: recordContent has at most 84 characters
 ---
-# An agent that could renew another's Lease could hide that node's death. One that could write the leader's Lease could end the leading operator.
+# An agent that could renew another node's Lease could hide that node's failure. With the leader's Lease, it could stop the operator.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -101,7 +101,7 @@ spec:
       reason: Forbidden
       message: an agent's Lease has no finalizers or owners, at most 16 managers, at most 8 labels, and at most 8 annotations of 512 characters
 ---
-# An agent asks for the certificate of its node, which takes less than 1 KiB. The operator reads all of these requests.
+# The operator reads every certificate request, so their size is limited. A normal request has less than 1 KiB.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -136,8 +136,8 @@ spec:
       reason: Forbidden
       message: an agent's certificate request has no labels, annotations, finalizers or owners, one manager, and at most 8 usages
 ---
-# The finalizers keep a volume until its nodes have deleted their copies. Without them, the copies would stay on the nodes for ever. Only the operator and
-# administrators of the cluster may remove them: those with the right to update replicatedvolumes/finalizers.
+# The finalizers keep a volume until its nodes have deleted their replicas, which would otherwise stay forever. Removing them needs the
+# right to update replicatedvolumes/finalizers, which the operator and cluster administrators have.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/agent-daemonset.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/agent-daemonset.yaml by `make manifests`. Do not edit.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -32,7 +32,7 @@ spec:
         kubectl.kubernetes.io/default-container: agent
     spec:
       serviceAccountName: colo-operator-agent
-      # Projected below: a token that is bound to its pod, and so to its node, on every version of Kubernetes.
+      # The projected volume below provides a token that is bound to the pod, and so to its node.
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
       hostNetwork: true
@@ -40,7 +40,7 @@ spec:
       terminationGracePeriodSeconds: 40
       securityContext:
         seccompProfile: {type: RuntimeDefault}
-        # A member of the group may give a socket to it, without any capability.
+        # A member of the group can assign a socket to it without any capability.
         supplementalGroups: [107]
       containers:
         - name: agent
@@ -60,7 +60,7 @@ spec:
             - --replication-listen=0.0.0.0:9541
             - --metrics-listen=0.0.0.0:9543
             - --log-format=json
-            # The whole directory: a file mounted by subPath would never change.
+            # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - --tls-directory=/etc/colo/tls
           env:
             - name: NODE_NAME
@@ -77,7 +77,7 @@ spec:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 1
             failureThreshold: 120
-          # Alive, not healthy: a disk that hangs is reported, and a restart would not mend it.
+          # This probe ignores the disks, because a restart does not repair a disk that hangs.
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 10

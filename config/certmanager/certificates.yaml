@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/tls-certmanager.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/tls-certmanager.yaml by `make manifests`. Do not edit.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:

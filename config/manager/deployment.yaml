@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/operator-deployment.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/operator-deployment.yaml by `make manifests`. Do not edit.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -90,7 +90,7 @@ spec:
               memory: 128Mi
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
-            # The whole directory: a file mounted by subPath would never change.
+            # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
       volumes:
         - name: tmp

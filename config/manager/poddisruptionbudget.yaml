@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/poddisruptionbudget.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/poddisruptionbudget.yaml by `make manifests`. Do not edit.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

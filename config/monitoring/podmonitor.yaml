@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/podmonitor.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/podmonitor.yaml by `make manifests`. Do not edit.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -22,10 +22,10 @@ spec:
     - port: metrics
       path: /metrics
       interval: 30s
-      # A volume's namespace is the volume's, not the agent's.
+      # Keep the volume's namespace label. Prometheus would replace it with the agent's.
       honorLabels: true
       relabelings:
-        # The alerts and the dashboard know the two by these names.
+        # The alerts and dashboards use these job names.
         - {targetLabel: job, replacement: colo-operator}
         - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: node}
 ---
@@ -52,9 +52,9 @@ spec:
     - port: metrics
       path: /metrics
       interval: 30s
-      # A volume's namespace is the volume's, not the agent's.
+      # Keep the volume's namespace label. Prometheus would replace it with the agent's.
       honorLabels: true
       relabelings:
-        # The alerts and the dashboard know the two by these names.
+        # The alerts and dashboards use these job names.
         - {targetLabel: job, replacement: colo-agent}
         - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: node}

@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/prometheusrule.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/prometheusrule.yaml by `make manifests`. Do not edit.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -16,17 +16,16 @@ spec:
         - alert: ColoVolumeNotProtected
           annotations:
             description: For five minutes no connected secondary has had every acknowledged
-              write. If the primary's node fails now, no copy can take over without losing
-              writes.
-            runbook: 'Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
-              }}`. The message of the condition Protected says what is missing. Phase Syncing:
-              wait until the resync ends. Phase Degraded: start the node that the message
-              names, or its agent, again. If it stays away, the operator creates a new copy
-              after spec.failover.replaceAfter (default 10 minutes), if another node fits.
-              Phase Faulted: see ColoFailoverFailed. Do not drain the primary''s node before
-              the phase is Protected.'
-            summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} has only one complete
-              copy
+              write. If the primary's node fails now, a failover loses writes.
+            runbook: Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
+              }}`. The message of the condition Protected says what is missing. If the phase
+              is Syncing, wait until the resync ends. If it is Degraded, restart the node
+              or agent that the message names. If that stays down, the operator rebuilds the
+              replica after spec.failover.replaceAfter (default 10 minutes), if another node
+              fits. If the phase is Faulted, see ColoFailoverFailed. Do not drain the primary's
+              node before the phase is Protected.
+            summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} has no secondary
+              in sync
           expr: max by (namespace, volume) (colo_volume_primary * colo_volume_in_sync * colo_volume_connected)
             == 0
           for: 5m
@@ -36,15 +35,16 @@ spec:
           annotations:
             description: The primary holds the guest's writes, and the guest waits for its
               disk. Usually the secondary is lost, and the primary cannot record that in the
-              status of the ReplicatedVolume. It does not acknowledge a write before.
-            runbook: 'Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
-              }}`. The condition Ready says why writes are held. "the arbiter", or a lost
-              secondary: node {{ $labels.node }} does not reach the API server, or the agents
-              lack their rights (403 in the agent''s log). "the map of changed blocks": the
-              pool on this node cannot be written; check the disk. The agent''s log names
-              volumes by their UID (metadata.uid). No acknowledged write is lost. Writes continue
-              when the cause is removed, or the secondary is back.'
-            summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} answers no writes
+              status of the ReplicatedVolume. It acknowledges no write until it has done so.
+            runbook: Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
+              }}`. The message of the condition Ready says why writes are held. If it names
+              the arbiter, the record or a lost secondary, check that node {{ $labels.node
+              }} reaches the API server, and look for 403 errors in its agent's log. If it
+              says that something cannot be written, check the disk of the storage pool on
+              that node. The agent's log names volumes by their UID (metadata.uid). No acknowledged
+              write is lost. Writes continue when the cause is removed, or the secondary is
+              back.
+            summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} is holding all writes
               on {{ $labels.node }}
           expr: max by (namespace, volume, node) (colo_volume_suspended) == 1
           for: 30s
@@ -52,13 +52,13 @@ spec:
             severity: critical
         - alert: ColoVolumeStale
           annotations:
-            description: For ten minutes the second copy has lacked acknowledged writes. It
+            description: For ten minutes the secondary has lacked acknowledged writes. It
               cannot take over automatically.
             runbook: 'Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
               }}`. The conditions Protected and SpecApplied say why no resync runs: the secondary''s
-              node or agent is away, its pool failed, or no other node fits (placement, free
-              space). The resync begins by itself when the cause is removed.'
-            summary: The second copy of volume {{ $labels.namespace }}/{{ $labels.volume }}
+              node or agent is down, its pool failed, or no other node fits (placement, free
+              space). The resync starts automatically when the cause is removed.'
+            summary: The secondary of volume {{ $labels.namespace }}/{{ $labels.volume }}
               is out of date, and no resync runs
           expr: |-
             max by (namespace, volume) (colo_volume_primary) == 1
@@ -72,7 +72,7 @@ spec:
             description: The guest writes, but no checkpoint succeeds. The buffer grows, and
               a failover to the last checkpoint would lose the writes since then.
             runbook: Look for Events CheckpointFailed and for the alert ColoReplicationError.
-              With checkpoint.quiesce GuestAgent, check that the agent in the guest answers.
+              With checkpoint.quiesce GuestAgent, check that the QEMU guest agent responds.
               `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes
               a checkpoint now. If you take checkpoints only by hand, silence this alert for
               the volume.
@@ -86,12 +86,11 @@ spec:
             severity: warning
         - alert: ColoBufferNearlyFull
           annotations:
-            description: When the buffer is full, the last checkpoint is given up, or the
-              secondary is detached, as buffer.onFull says.
-            runbook: A checkpoint empties the buffer. If there is none, see ColoCheckpointTooOld.
-              If the buffer fills again and again, use a shorter checkpoint.interval or a
-              larger buffer.sizeLimit. With buffer.medium Memory the node needs that much
-              memory.
+            description: When the buffer is full, the last checkpoint is discarded or the
+              secondary is detached, depending on spec.buffer.onFull.
+            runbook: A checkpoint empties the buffer. If no checkpoints are taken, see ColoCheckpointTooOld.
+              If the buffer fills repeatedly, use a shorter checkpoint.interval or a larger
+              buffer.sizeLimit. With buffer.medium Memory the node needs that much memory.
             summary: The checkpoint buffer of volume {{ $labels.namespace }}/{{ $labels.volume
               }} on {{ $labels.node }} is {{ $value | humanizePercentage }} full
           expr: max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes
@@ -105,7 +104,7 @@ spec:
             runbook: 'Compare colo_resync_bytes_per_second with resync.maxBytesPerSecond and
               with the rate at which the guest writes. If it is 0, the secondary''s disk or
               the network between the nodes does not answer: see colo_volume_connected and
-              the alert ColoReplicationError. If a sector of the only complete copy cannot
+              the alert ColoReplicationError. If a sector of the only complete replica cannot
               be read, the condition Resyncing of the volume names it.'
             summary: The resync of volume {{ $labels.namespace }}/{{ $labels.volume }} makes
               no progress
@@ -125,7 +124,7 @@ spec:
               Disk errors: check `dmesg`, SMART and the free space of the pool on that node.
               Buffer errors: check its free memory. Forward: check the node and the agent
               that `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}` lists
-              as secondary. The resync begins by itself when it answers again.'
+              as secondary. The resync starts automatically when it answers again.'
             summary: 'Volume {{ $labels.namespace }}/{{ $labels.volume }}: {{ $labels.error
               }} error, reported by {{ $labels.node }}'
           expr: |-
@@ -136,17 +135,17 @@ spec:
             severity: warning
         - alert: ColoCopiesDiffered
           annotations:
-            description: Verify found {{ $value | humanize1024 }}B in blocks of the second
-              copy that differed from the primary's on {{ $labels.node }}. These blocks were
-              copied from the primary. Something other than the agent changed one of the disks,
-              or a disk returns wrong data.
+            description: Verify found {{ $value | humanize1024 }}B in blocks of the secondary
+              that differed from the primary's on {{ $labels.node }}. These blocks were copied
+              from the primary. Something other than the agent changed one of the disks, or
+              a disk returns wrong data.
             runbook: 'The agent''s log on {{ $labels.node }} names the first block (event
               1416). Check the disks and the memory of both nodes (`dmesg`, SMART, EDAC).
-              If the primary''s disk is the faulty one, the second copy has its wrong data
-              now: check the guest''s file system. Run `kubectl colo verify -n {{ $labels.namespace
+              If the primary''s disk is the faulty one, the secondary has its wrong data now:
+              check the guest''s file system. Run `kubectl colo verify -n {{ $labels.namespace
               }} {{ $labels.volume }}` again, and replace a disk that differs again.'
-            summary: The two copies of volume {{ $labels.namespace }}/{{ $labels.volume }}
-              differed
+            summary: The two replicas of volume {{ $labels.namespace }}/{{ $labels.volume
+              }} differed
           expr: sum by (namespace, volume, node) (increase(colo_verify_different_bytes_total[1h]))
             > 0
           labels:
@@ -154,16 +153,16 @@ spec:
         - alert: ColoFailoverFailed
           annotations:
             description: For a minute no agent has reported that it serves this volume. A
-              failover was not possible, not allowed, or did not succeed; or Prometheus does
-              not reach the primary's agent (ColoAgentDown).
+              failover was not possible, not allowed, or did not succeed. The alert also fires
+              if Prometheus cannot reach the primary's agent (ColoAgentDown).
             runbook: 'Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
               }}`. If the condition Ready is True, the disk is served: see ColoAgentDown.
               Otherwise its message says what the volume waits for. If spec.failover.policy
               is Manual, run `kubectl colo failover -n {{ $labels.namespace }} {{ $labels.volume
-              }}`. If the second copy is Stale or Syncing, start the old primary''s node again.
+              }}`. If the secondary is Stale or Syncing, start the old primary''s node again.
               If that is impossible, the same command with `--force --accept-data-loss UID`
-              uses the second copy; the writes that this copy lacks are lost (UID: metadata.uid).
-              Check that the operator runs (ColoOperatorDown).'
+              uses the secondary; the writes that it lacks are lost (UID: metadata.uid). Check
+              that the operator runs (ColoOperatorDown).'
             summary: No node serves volume {{ $labels.namespace }}/{{ $labels.volume }}
           expr: |-
             max by (namespace, volume) (colo_volume_primary) == 0
@@ -176,12 +175,12 @@ spec:
         - alert: ColoAgentDown
           annotations:
             description: Prometheus has not reached this agent for a minute. If the agent
-              is down, volumes with policy Automatic and a copy in sync have failed over,
-              and no volume with a copy on its node is protected.
+              is down, volumes with policy Automatic and a secondary in sync have failed over,
+              and no volume with a replica on its node is protected.
             runbook: Run `kubectl get pods -A -o wide -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=agent`,
               and check the node and the log of the pod with this IP. When the agent starts
               again, it opens the replicas on its disks by itself.
-            summary: colo-agent {{ $labels.instance }} does not answer
+            summary: colo-agent {{ $labels.instance }} is unreachable
           expr: up{job="colo-agent"} == 0
           for: 1m
           labels:
@@ -189,12 +188,12 @@ spec:
         - alert: ColoOperatorDown
           annotations:
             description: Volumes are served and replicated, but no volume fails over, and
-              none is created, checkpointed or resynced. The status of each volume stays as
-              it was.
+              none is created, checkpointed or resynced. The status of the volumes is not
+              updated, so PHASE may show Protected for a volume that is not.
             runbook: Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator`
               and read the pods' logs. If a primary's node fails meanwhile, the failover happens
               when an operator runs again.
-            summary: No colo-operator answers
+            summary: No colo-operator is reachable
           expr: absent(up{job="colo-operator"} == 1)
           for: 2m
           labels:

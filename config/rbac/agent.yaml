@@ -1,5 +1,5 @@
-# Made from charts/colo-operator/templates/rbac-agent.yaml by `make manifests`; not to be edited.
-# An agent reads and writes the arbiter's record, which is in a volume's status, and nothing else of the cluster.
+# Generated from charts/colo-operator/templates/rbac-agent.yaml by `make manifests`. Do not edit.
+# An agent reads and writes the record in a volume's status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -37,8 +37,7 @@ subjects:
     name: colo-operator-agent
     namespace: colo-system
 ---
-# Its Lease, colo-agent-<node>. A Role cannot limit an agent to the Lease of its own node. The admission policy does, so that no agent can write the
-# Lease of another node or of the leading operator.
+# An agent renews the Lease colo-agent-<node>. A Role cannot limit it to the Lease of its own node. The admission policy does.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/rbac-operator.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/rbac-operator.yaml by `make manifests`. Do not edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -45,7 +45,7 @@ subjects:
     name: colo-operator
     namespace: colo-system
 ---
-# It reads the Leases of the agents, which say where they are and that they live. It writes only its own, as leader.
+# The operator finds the agents through their Leases. It writes only the Lease for leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/rbac-people.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/rbac-people.yaml by `make manifests`. Do not edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -31,7 +31,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
-  # Not the status: in it is the record that says who may write.
+  # Users cannot write the status, because it holds the record that names the primary.
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes]
     verbs: [create, update, patch, delete]

@@ -1,4 +1,4 @@
-# Made from charts/colo-operator/templates/serviceaccounts.yaml by `make manifests`; not to be edited.
+# Generated from charts/colo-operator/templates/serviceaccounts.yaml by `make manifests`. Do not edit.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -155,7 +155,7 @@ internal sealed class ArbiterClient(
             && stored.SecondaryState == SecondaryState.InSync
             && current is { SecondaryState: not SecondaryState.InSync and var actual }
             && await UpdateAsync(stored, stored with { SecondaryState = actual }, token)
-                is { Outcome: ArbiterOutcome.Updated, Record: { } corrected })
+                is { Done: true, Current: { } corrected })
         {
             Remember(corrected);
         }
