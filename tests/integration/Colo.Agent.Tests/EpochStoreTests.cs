@@ -83,7 +83,7 @@ public sealed class EpochStoreTests : IDisposable
         StateFileException refusal = await Should.ThrowAsync<StateFileException>(async () => await Store("one").OpenAsync(7));
         refusal.Error.ShouldBe(StateFileError.Torn);
         refusal.Message.ShouldContain(Path.Combine(Buffers, name));
-        refusal.Message.ShouldContain("Delete");
+        refusal.Message.ShouldContain("rebuild the replica");
     }
 
     [Theory]
