@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Globalization;
 using Colo.Chaos.Checks;
 using Colo.Chaos.Faults;
-using Colo.Chaos.Guests;
 using Colo.Chaos.World;
+using Colo.Testing;
 
 namespace Colo.Chaos;
 
@@ -29,7 +29,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> say)
     /// <summary>Far above what any recovery takes, also on a machine that is busy with other things; the longest are told in the report.</summary>
     private static readonly TimeSpan HealBound = TimeSpan.FromSeconds(180);
 
-    private readonly History history = new(Slots, (ulong)plan.Seed + 1);
+    private readonly Guests guests = new(new WriteJournal(Slots, (ulong)plan.Seed + 1));
     private readonly Report report = new();
 
     public async Task<Report> RunAsync(CancellationToken token)
@@ -49,14 +49,14 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> say)
 
         await using RecordWatch watch = new(stage);
         Injector injector = new(stage);
-        QuietChecks checks = new(stage, history);
+        QuietChecks checks = new(stage, guests);
         long start = Stopwatch.GetTimestamp();
         try
         {
             await ProtectedAsync(stage, watch, token);
             for (int round = plan.First; round < plan.First + plan.Rounds && Stopwatch.GetElapsedTime(start) < plan.Begin; round++)
             {
-                await ReconcileAsync(round, stage, watch, injector, checks, token);
+                await RunRoundAsync(round, stage, watch, injector, checks, token);
                 if (report.Wrong.Count > 0)
                 {
                     break;
@@ -78,18 +78,17 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> say)
             await File.WriteAllTextAsync(Path.Combine(logs, "volume.yaml"), await stage.DescribeAsync(), CancellationToken.None);
         }
 
-        report.Count(history, injector, watch, Stopwatch.GetElapsedTime(start));
+        report.Count(guests, injector, watch, Stopwatch.GetElapsedTime(start));
         return report;
     }
 
-    private async Task ReconcileAsync(int round, Stage stage, RecordWatch watch, Injector injector, QuietChecks checks, CancellationToken token)
+    private async Task RunRoundAsync(int round, Stage stage, RecordWatch watch, Injector injector, QuietChecks checks, CancellationToken token)
     {
         report.Round = round;
         IReadOnlyList<Fault> faults = FaultSchedule.Round(plan.Seed, round, stage.Links.IsIsolated);
         VolumeRecord before = watch.Last!;
         say(string.Create(CultureInfo.InvariantCulture, $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
-        history.BeginRound();
-        List<NodeGuest> guests = [.. Stage.Nodes.Select((n, i) => NodeGuest.Start(history, n, stage.GuestSocket(n), (round * 100) + (i * 10)))];
+        guests.Start(stage, round);
         TimeSpan healed;
         try
         {
@@ -103,10 +102,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> say)
         }
         finally
         {
-            foreach (NodeGuest guest in guests)
-            {
-                await guest.DisposeAsync();
-            }
+            await guests.StopAsync();
         }
 
         VolumeRecord after = await ProtectedAsync(stage, watch, token);
@@ -117,13 +113,13 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> say)
             report.Wrong.Add(fault);
         }
 
-        report.RoundEnded(history.LongestSilence, healed, before, after, faults.Any(f => f.Kind == FaultKind.Switchover));
+        report.RoundEnded(guests.LongestSilence, healed, before, after, faults.Any(f => f.Kind == FaultKind.Switchover));
     }
 
     private async Task WrittenAsync(long more, Stage stage, CancellationToken token)
     {
-        long wanted = history.Writes + more;
-        await UntilAsync(stage, () => history.Writes >= wanted, "the guests' writes are answered", token);
+        long wanted = guests.Writes + more;
+        await UntilAsync(stage, () => guests.Writes >= wanted, "the guests' writes are answered", token);
     }
 
     private static async Task<VolumeRecord> ProtectedAsync(Stage stage, RecordWatch watch, CancellationToken token)

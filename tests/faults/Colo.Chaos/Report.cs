@@ -1,7 +1,6 @@
 using System.Globalization;
 using Colo.Chaos.Checks;
 using Colo.Chaos.Faults;
-using Colo.Chaos.Guests;
 using Colo.Chaos.World;
 using Spectre.Console;
 
@@ -41,7 +40,7 @@ internal sealed class Report
         switchoverRounds += hadSwitchover ? 1 : 0;
     }
 
-    public void Count(History history, Injector injector, RecordWatch watch, TimeSpan time)
+    public void Count(Guests guests, Injector injector, RecordWatch watch, TimeSpan time)
     {
         Add("rounds", $"{Rounds} in {time.TotalMinutes:0.0} min");
         foreach ((FaultKind kind, int count) in injector.Counts.OrderBy(c => c.Key))
@@ -50,14 +49,14 @@ internal sealed class Report
         }
 
         Add("faults in all", $"{injector.Counts.Values.Sum()}");
-        Add("writes acknowledged", $"{history.Writes}");
-        Add("reads checked, flushes", $"{history.Reads}, {history.Flushes}");
+        Add("writes acknowledged", $"{guests.Writes}");
+        Add("reads checked, flushes", $"{guests.Reads}, {guests.Flushes}");
         Add("terms begun: by failovers, by switchovers", $"{Terms - watch.Switchovers}, {watch.Switchovers}");
-        Add("moves of the primary that guests saw", $"{history.Moves}");
+        Add("moves of the primary that guests saw", $"{guests.Moves}");
         Add("rounds in which a switchover was asked for", $"{switchoverRounds}");
         Add("longest silence of a round: median, worst", $"{Median(silences):0.0} s, {Worst(silences):0.0} s");
         Add("Protected after the last heal: median, worst", $"{Median(heals):0.0} s, {Worst(heals):0.0} s");
-        Add("slots compared with the journal", $"{(long)Rounds * history.Slots}");
+        Add("slots compared with the journal", $"{(long)Rounds * guests.Journal.Slots}");
         Add("pairs of disks compared byte by byte", $"{Rounds}");
         Add("overlays checked by qemu-img", $"{OverlaysChecked}");
         Add("checks made", $"{Rounds} times each of {QuietChecks.Names.Count}");

@@ -66,7 +66,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         plan.Covered.ShouldBe(IsEveryFlushPointAsked ? plan.FlushPoints : plan.Covered);
         output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"""
             {medium}, {recoveryPoint}, seed {seed}: {run.Log.Calls.Count} calls recorded in {recording.TotalSeconds:F1} s, {run.Files.Changes} changes of files,
-            {run.Journal.Changes} changes and {run.Journal.Flushes} flushes of the guest.
+            {run.History.Changes} changes and {run.History.Flushes} flushes of the guest.
             {plan.FlushPoints} flush points, {plan.Covered} of them cut; {done.Values.Sum()} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s: {Counts(done)}; {overlays} pairs of overlays checked
             """));
     }

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
@@ -46,13 +47,14 @@ public class KillTests
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("promote");
-        await using RunningTool writer = Writer(pair.A.GuestUri(uid));
-        await Eventually.TrueAsync(() => Acknowledged(writer) > 200, "the writer is under way");
+        await using GuestWriter writer = GuestWriter.Start(pair.A.GuestUri(uid), new() { Reconnect = false });
+        await writer.WaitForWritesAsync(200);
         await pair.A.KillAsync();
         long term = pair.RecordTakeover(uid);
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
-        await writer.WaitAsync();
-        await ExpectAcknowledgedAsync(writer, pair.B.GuestUri(uid));
+        await writer.WaitForFailureAsync();
+        await using NbdClientDevice promoted = await NbdClient.ConnectAsync(pair.B.GuestUri(uid));
+        (await writer.Journal.VerifyAsync(promoted)).EnsureSuccess();
     }
 
     [Fact]
@@ -131,12 +133,12 @@ public class KillTests
         await pair.B.KillAsync();
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-        await using RunningTool writer = Writer(pair.A.GuestUri(uid));
-        await Eventually.TrueAsync(() => Acknowledged(writer) > 200, "the writer is under way");
+        await using GuestWriter writer = GuestWriter.Start(pair.A.GuestUri(uid), new() { Reconnect = false });
+        await writer.WaitForWritesAsync(200);
 
         // The control plane changes the record and cannot call a. Only the record tells a that its term is over.
         pair.RecordTakeover(uid);
-        (await writer.WaitAsync()).EnsureSuccess();
+        await writer.WaitForFailureAsync();
         ToolResult write = await Guest.IoAsync(pair.A.GuestUri(uid), "write -P 9 0 4k");
         (write.Output + write.Error).ShouldContain("failed");
         pair.A.Log.ShouldContain("the record names");
@@ -215,44 +217,4 @@ public class KillTests
 
         await Guest.ExpectAsync(pair.A.GuestUri("good"), 0x61, "0", "4k");
     }
-
-    /// <summary>Writes 4 KiB blocks one by one, each with its own number, and prints the number after the acknowledgement.</summary>
-    private static RunningTool Writer(string uri) => RunningTool.Start("/usr/bin/python3", ["-c", $"""
-        import nbd, struct, sys
-        h = nbd.NBD()
-        h.connect_uri({Quoted(uri)})
-        n = 0
-        try:
-            while True:
-                n += 1
-                h.pwrite(struct.pack('<Q', n) * 512, n % 1024 * 4096)
-                print(n, flush=True)
-        except nbd.Error:
-            pass
-        """]);
-
-    private static int Acknowledged(RunningTool writer) =>
-        writer.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries) is [.., var last] && int.TryParse(last, out int number) ? number : 0;
-
-    /// <summary>Each slot holds the newest acknowledged number of its own, or the one that was in flight.</summary>
-    private static async Task ExpectAcknowledgedAsync(RunningTool writer, string uri)
-    {
-        int last = Acknowledged(writer);
-        (await Tool.RunAsync("/usr/bin/python3", "-c", $"""
-            import nbd, struct
-            last = {last}
-            h = nbd.NBD()
-            h.connect_uri({Quoted(uri)})
-            for slot in range(1024):
-                block = h.pread(4096, slot * 4096)
-                numbers = set(struct.unpack('<512Q', block))
-                newest = last - (last - slot) % 1024
-                if newest < 1: newest = 0
-                allowed = [newest]
-                if (last + 1) % 1024 == slot: allowed.append(last + 1)
-                assert len(numbers) == 1 and numbers.pop() in allowed, (slot, last, block[:8], allowed)
-            """)).EnsureSuccess();
-    }
-
-    private static string Quoted(string text) => "'" + text + "'";
 }

@@ -40,7 +40,7 @@ public sealed class OtherUserTests
         string planted = shared.File("colo");
         (await AsStrangerAsync($"{command} {planted}")).EnsureSuccess();
         ToolResult result = await Tool.RunAsync(
-            "dotnet", "exec", Path.Combine(AppContext.BaseDirectory, "colo-agent.dll"),
+            AgentCommandLine.Program,
             "--node-name", "a", "--pool", $"p={shared.File("p")}", "--socket-directory", shared.File("s"), "--memory-buffer-directory", planted);
         result.ExitCode.ShouldBe(1);
         result.Error.ShouldStartWith($"colo-agent: {planted} {reason}");

@@ -156,7 +156,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task Invalid_options_exit_with_1_and_are_named()
     {
         ToolResult result = await Tool.RunAsync(
-            "dotnet", "exec", Path.Combine(AppContext.BaseDirectory, "colo-agent.dll"), "--node-name", "a b", "--pool", "p=relative");
+            AgentCommandLine.Program, "--node-name", "a b", "--pool", "p=relative");
         result.ExitCode.ShouldBe(1);
         result.Error.ShouldContain("--node-name");
         result.Error.ShouldContain("--pool p");

@@ -170,7 +170,7 @@ public sealed class TlsTests : IDisposable
         string mounted = await MountedAsync("agent", TestAuthority.AgentName);
         await File.WriteAllTextAsync(Path.Combine(mounted, "..data", "tls.key"), "no key");
         ToolResult result = await Tool.RunAsync(
-            "dotnet", "exec", Path.Combine(AppContext.BaseDirectory, "colo-agent.dll"),
+            AgentCommandLine.Program,
             "--node-name", "a", "--pool", $"p={directory.File("p")}", "--tls-directory", mounted);
         result.ExitCode.ShouldBe(1);
         result.Error.ShouldStartWith("colo-agent: --tls-directory");

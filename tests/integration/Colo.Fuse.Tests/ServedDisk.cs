@@ -1,6 +1,7 @@
 using System.Globalization;
 using Colo.Linux.Devices;
 using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.Fuse.Tests;
 
@@ -35,7 +36,7 @@ internal sealed class ServedDisk(string directory) : IAsyncDisposable
 
     public async Task StartKeeperAsync()
     {
-        keeper = RunningTool.Start(Path.Combine(AppContext.BaseDirectory, "colo-keeper"), [KeeperSocket]);
+        keeper = RunningTool.Start(Built.Program("Colo.Keeper", "colo-keeper"), [KeeperSocket]);
         await SaysAsync(keeper, "listens on");
     }
 

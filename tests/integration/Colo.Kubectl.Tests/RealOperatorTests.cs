@@ -1,4 +1,3 @@
-using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 
 namespace Colo.KubectlTests;
@@ -9,7 +8,7 @@ public sealed class RealOperatorTests(ColoCluster kube)
     [Fact]
     public async Task Requests_are_carried_out_refused_or_left_waiting_and_coloctl_tells_which()
     {
-        await using Operator.Tests.Kit.ColoCluster cluster = await Operator.Tests.Kit.ColoCluster.StartAsync(
+        await using Testing.Kube.ColoCluster cluster = await Testing.Kube.ColoCluster.StartAsync(
             kube.Server, await kube.NewNamespaceAsync(), "a", "b");
         await using OperatorProcess running = cluster.StartOperator();
         Coloctl coloctl = new(kube.Server.AdminKubeconfig, cluster.Namespace);

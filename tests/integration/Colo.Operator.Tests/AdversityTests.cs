@@ -1,4 +1,5 @@
 using Colo.Operator.Tests.Kit;
+using Colo.Testing;
 using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
@@ -15,8 +16,8 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         await Cluster.AddNodeAsync("b", new SkewedClock("+5h"));
         StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(200, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(200, "a guest writes");
         (await RenewTimeAsync("a") - await RenewTimeAsync("b")).ShouldBeGreaterThan(TimeSpan.FromDays(1), "the agents' clocks are that wrong");
 
         // A Lease seen to be renewed, a heartbeat heard: time enough for each clock to be taken seriously, if one were.
@@ -25,9 +26,9 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         (await PairAsync()).ShouldBe((primary, secondary));
 
         await Cluster.Agents[primary].KillAsync();
-        await guest.MoreAsync(200, "the other node serves");
+        await guest.WaitForWritesAsync(200, "the other node serves");
         (await PairAsync()).Primary.ShouldBe(secondary);
-        Cluster.Agents[primary].Start();
+        Cluster.Agents[primary].Launch();
         await Cluster.PhaseAsync("v", "Protected");
         await guest.VerifyAsync();
     }
@@ -35,15 +36,15 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
     [Fact]
     public async Task An_older_agent_is_told_of_and_its_volumes_are_protected_and_failed_over_all_the_same()
     {
-        AgentProcess? real = null;
+        AgentUnderTest? real = null;
         await using OlderAgent older = await OlderAgent.StartAsync(() => real!.GrpcPort);
         real = await Cluster.AddNodeAsync("a", "--grpc-advertise", $"127.0.0.1:{older.Port}");
         await Cluster.AddNodeAsync("b");
         StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await Cluster.EventAsync("v", "AgentOutdated");
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(100, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(100, "a guest writes");
         if (primary != real.Node)
         {
             await Cluster.AnnotateAsync("v", $"colo.dev/switchover={real.Node}");
@@ -53,7 +54,7 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         }
 
         await real.KillAsync();
-        await guest.MoreAsync(100, "the other node serves");
+        await guest.WaitForWritesAsync(100, "the other node serves");
         (await PairAsync()).Primary.ShouldBe(secondary);
         await guest.VerifyAsync();
     }

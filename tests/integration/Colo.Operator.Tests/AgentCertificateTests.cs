@@ -34,8 +34,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         await AddAgentAsync("a", "a");
         await AddAgentAsync("b", "b");
         await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(50, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(50, "a guest writes");
 
         foreach (string letter in new[] { "a", "b" })
         {
@@ -51,7 +51,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     public async Task An_agent_that_asks_for_another_nodes_certificate_is_denied_in_words()
     {
         StartSigningOperator();
-        AgentProcess agent = await AddAgentAsync("b", podOnNode: "a");
+        AgentUnderTest agent = await AddAgentAsync("b", podOnNode: "a");
         string words = $"may have a certificate for {Cluster.Node("a")}.colo-agent, not for {Cluster.Node("b")}.colo-agent";
         await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains(words, StringComparison.Ordinal)), "the agent says why it has no certificate");
         File.Exists(Path.Combine(TlsOf("b"), "tls.crt")).ShouldBeFalse();
@@ -63,7 +63,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     public async Task A_token_that_is_bound_to_no_pod_gives_no_certificate()
     {
         StartSigningOperator();
-        AgentProcess agent = await AddAgentAsync("a", podOnNode: null);
+        AgentUnderTest agent = await AddAgentAsync("a", podOnNode: null);
         await Eventually.TrueAsync(
             () => Task.FromResult(agent.Log.Contains("is not bound to a pod", StringComparison.Ordinal)), "the agent says why it has no certificate");
     }
@@ -72,14 +72,14 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     public async Task A_restarted_agent_keeps_its_certificate_and_one_that_has_ended_is_asked_for_anew()
     {
         OperatorProcess signer = StartSigningOperator();
-        AgentProcess agent = await AddAgentAsync("a", "a");
+        AgentUnderTest agent = await AddAgentAsync("a", "a");
         await GivenAsync("a", "");
         string first = File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt"));
 
         // No operator: whoever starts with a good certificate needs nobody.
         await signer.KillAsync();
         await agent.KillAsync();
-        agent.Start();
+        agent.Launch();
         await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains("is held and renewed", StringComparison.Ordinal)), "the agent serves again");
         File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt")).ShouldBe(first);
 
@@ -91,7 +91,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         }
 
         string worn = File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt"));
-        agent.Start();
+        agent.Launch();
         StartSigningOperator();
         await GivenAsync("a", worn);
         using X509Certificate2 renewed = CertificateOf("a");
@@ -168,7 +168,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
 
     /// <param name="letter">Of the node that it says it is.</param>
     /// <param name="podOnNode">Of the node that its pod is on; null: its token is of no pod.</param>
-    private async Task<AgentProcess> AddAgentAsync(string letter, string? podOnNode)
+    private async Task<AgentUnderTest> AddAgentAsync(string letter, string? podOnNode)
     {
         string? pod = null;
         if (podOnNode is not null)

@@ -1,4 +1,3 @@
-using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
 
@@ -23,21 +22,21 @@ public sealed class ApiOutageTests
             await cluster.PhaseAsync("v", "Protected");
             string secondary = (await cluster.StatusAsync("v", "currentSecondary"))!;
             string uri = (await cluster.StatusAsync("v", "endpoint.uri"))!;
-            await using PersistentGuest guest = new(() => Task.FromResult<string?>(uri));
-            await guest.MoreAsync(100, "a guest writes");
+            await using GuestWriter guest = GuestWriter.Start(uri);
+            await guest.WaitForWritesAsync(100, "a guest writes");
 
             await server.StopAsync();
             await Eventually.TrueAsync(() => op.HasExited, "a leader that cannot renew ends");
-            await guest.MoreAsync(500, "the guest writes without an API server");
+            await guest.WaitForWritesAsync(500, "the guest writes without an API server");
 
             await cluster.Agents[secondary].KillAsync();
             await Eventually.TrueAsync(async () => await StandsStillAsync(guest), "writes are held");
             await server.StartAgainAsync();
-            await guest.MoreAsync(100, "writes go on once Stale is recorded");
+            await guest.WaitForWritesAsync(100, "writes go on once Stale is recorded");
 
             await op.DisposeAsync();
             op = cluster.StartOperator();
-            cluster.Agents[secondary].Start();
+            cluster.Agents[secondary].Launch();
             await Eventually.TrueAsync(
                 async () => await cluster.StatusAsync("v", "secondaryState") == "InSync" && await cluster.StatusAsync("v", "phase") == "Protected",
                 "the copy is made anew");
@@ -49,7 +48,7 @@ public sealed class ApiOutageTests
         }
     }
 
-    private static async Task<bool> StandsStillAsync(PersistentGuest guest)
+    private static async Task<bool> StandsStillAsync(GuestWriter guest)
     {
         long before = guest.Acknowledged;
         await Task.Delay(Held);

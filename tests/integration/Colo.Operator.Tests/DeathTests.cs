@@ -17,7 +17,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         (string primary, string secondary) = await PairAsync();
         await Cluster.Agents[primary].KillAsync();
         await LiveAsync("failed over", async () => await Cluster.StatusAsync("v", "currentPrimary") == secondary && await Cluster.ConditionAsync("v", "Ready") == "True");
-        Cluster.Agents[primary].Start();
+        Cluster.Agents[primary].Launch();
         await LiveAsync("protected again", PhaseIs("Protected"));
         await Cluster.AnnotateAsync("v", $"colo.dev/switchover={primary}");
         await LiveAsync("switched over", async () =>
@@ -26,7 +26,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
             longest: 3);
         await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--wait=false");
         await LiveAsync("deleted", async () => !await Cluster.ExistsAsync("v"), longest: 5);
-        foreach (AgentProcess agent in Cluster.Agents.Values)
+        foreach (AgentUnderTest agent in Cluster.Agents.Values)
         {
             Directory.EnumerateDirectories(agent.PoolDirectory).ShouldBeEmpty(agent.Node);
         }
@@ -40,10 +40,10 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         Random random = new(seed);
         OperatorProcess op = StartOperator();
         await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
+        await using GuestWriter guest = StartGuest();
         for (int round = 0; round < 3; round++)
         {
-            await guest.MoreAsync(50, $"round {round}: a guest writes");
+            await guest.WaitForWritesAsync(50, $"round {round}: a guest writes");
             (string primary, string secondary) = await PairAsync();
             string victim = random.Next(3) == 0 ? secondary : primary;
             await Cluster.Agents[victim].KillAsync();
@@ -54,12 +54,12 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
                 op = StartOperator();
             }
 
-            Cluster.Agents[victim].Start();
+            Cluster.Agents[victim].Launch();
             await Cluster.PhaseAsync("v", "Protected");
             Say($"round {round}: {victim} was killed, {(victim == primary ? "the primary" : "the secondary")}; term {await Cluster.StatusAsync("v", "term")}");
         }
 
-        await guest.MoreAsync(50, "the guest goes on");
+        await guest.WaitForWritesAsync(50, "the guest goes on");
         await guest.VerifyAsync();
     }
 

@@ -21,7 +21,7 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
         await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
         (await Cluster.ExistsAsync("v")).ShouldBeFalse();
-        foreach (AgentProcess agent in Cluster.Agents.Values)
+        foreach (AgentUnderTest agent in Cluster.Agents.Values)
         {
             Directory.EnumerateDirectories(agent.PoolDirectory).ShouldBeEmpty(agent.Node);
         }
@@ -53,21 +53,21 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         OperatorProcess op = StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(200, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(200, "a guest writes");
 
         await Cluster.Agents[primary].KillAsync();
-        await guest.MoreAsync(200, "the other node serves");
-        Say($"from the kill to the next acknowledged write: {guest.LongestPause.TotalSeconds:0.00} s");
+        await guest.WaitForWritesAsync(200, "the other node serves");
+        Say($"from the kill to the next acknowledged write: {guest.LongestGap.TotalSeconds:0.00} s");
         (await PairAsync()).Primary.ShouldBe(secondary);
         (await Cluster.StatusAsync("v", "term")).ShouldBe("2");
         await Cluster.EventAsync("v", "FailedOver");
         await Cluster.EventAsync("v", "FailingOver");
 
-        Cluster.Agents[primary].Start();
+        Cluster.Agents[primary].Launch();
         await Cluster.PhaseAsync("v", "Protected");
         await Cluster.EventAsync("v", "ResyncStarted");
-        await guest.MoreAsync(200, "the guest goes on while and after the copy is made");
+        await guest.WaitForWritesAsync(200, "the guest goes on while and after the copy is made");
         await guest.VerifyAsync();
         (await op.GetAsync("/metrics")).ShouldContain("colo_failover_total{namespace=\"" + Cluster.Namespace);
         (await op.GetAsync("/metrics")).ShouldContain($"colo_volume_phase{{namespace=\"{Cluster.Namespace}\",volume=\"v\",phase=\"Protected\"}} 1");
@@ -79,14 +79,14 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(100, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(100, "a guest writes");
 
         await Cluster.Admin.OutputAsync("cordon", primary);
         await Cluster.StatusIsAsync("v", "currentPrimary", secondary);
         await Cluster.PhaseAsync("v", "Protected");
         await Cluster.EventAsync("v", "SwitchedOver");
-        await guest.MoreAsync(100, "the guest goes on at the other node");
+        await guest.WaitForWritesAsync(100, "the guest goes on at the other node");
         await guest.VerifyAsync();
         (await Cluster.EventsAsync("v")).ShouldNotContain("FailedOver");
     }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Operator.Tests.Kit;
+using Colo.Testing;
 using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
@@ -18,20 +19,20 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
         string? id = await Cluster.StatusAsync("v", "recordId");
         long revision = await RevisionAsync();
         string uid = (string)(await Cluster.VolumeAsync("v"))["metadata"]!["uid"]!;
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(100, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(100, "a guest writes");
 
         await Cluster.Admin.OutputAsync(
             "patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--subresource=status", "--type=merge", "-p", """{"status":null}""");
-        await guest.MoreAsync(100, "the guest goes on");
+        await guest.WaitForWritesAsync(100, "the guest goes on");
         await Cluster.StatusIsAsync("v", "recordId", id.ShouldNotBeNull());
         await Cluster.PhaseAsync("v", "Protected");
-        await guest.MoreAsync(100, "the guest still goes on");
+        await guest.WaitForWritesAsync(100, "the guest still goes on");
 
         (await PairAsync()).ShouldBe((primary, secondary));
         (await RevisionAsync()).ShouldBeGreaterThan(revision);
         (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
-        foreach (AgentProcess agent in Cluster.Agents.Values)
+        foreach (AgentUnderTest agent in Cluster.Agents.Values)
         {
             Directory.Exists(Path.Combine(agent.PoolDirectory, uid)).ShouldBe(agent.Node == primary || agent.Node == secondary, agent.Node);
         }

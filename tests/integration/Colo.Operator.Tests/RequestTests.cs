@@ -51,7 +51,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Agents[secondary].KillAsync();
         await Cluster.StatusIsAsync("v", "secondaryState", "Stale");
         await Cluster.Agents[primary].KillAsync();
-        Cluster.Agents[secondary].Start();
+        Cluster.Agents[secondary].Launch();
         await Cluster.PhaseAsync("v", "Faulted");
 
         string term = (await Cluster.StatusAsync("v", "term"))!;

@@ -38,23 +38,23 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         StartSecureOperator();
         (_, string secondary) = await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(50, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(50, "a guest writes");
 
-        AgentProcess agent = Cluster.Agents[secondary];
+        AgentUnderTest agent = Cluster.Agents[secondary];
         await agent.KillAsync();
         await (fault == "foreign" ? foreign : authority).MountAsync(
             SecretOf(secondary),
             fault switch { "another node" => "other.colo-agent", "operator" => TestAuthority.OperatorName, _ => $"{secondary}.colo-agent" },
             expired: fault == "expired");
-        agent.Start();
+        agent.Launch();
         await ToldAsync(secondary, words);
         await Cluster.EventAsync("v", "AgentUnreachable");
-        await guest.MoreAsync(50, "the guest goes on at its primary");
+        await guest.WaitForWritesAsync(50, "the guest goes on at its primary");
 
         await authority.MountAsync(SecretOf(secondary), $"{secondary}.colo-agent");
         await Cluster.PhaseAsync("v", "Protected");
-        await guest.MoreAsync(50, "and with two copies again");
+        await guest.WaitForWritesAsync(50, "and with two copies again");
         (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
         await guest.VerifyAsync();
     }
@@ -67,8 +67,8 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         OperatorProcess first = StartSecureOperator();
         (string primary, _) = await ProtectedVolumeAsync();
-        await using PersistentGuest guest = StartGuest();
-        await guest.MoreAsync(50, "a guest writes");
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(50, "a guest writes");
 
         await first.KillAsync();
         await (fault == "foreign" ? foreign : authority).MountAsync(
@@ -76,7 +76,7 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         StartSecureOperator();
         await ToldAsync(primary, words);
         await Cluster.EventAsync("v", "AgentUnreachable");
-        await guest.MoreAsync(50, "the guest does not notice");
+        await guest.WaitForWritesAsync(50, "the guest does not notice");
 
         await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
         await Cluster.PhaseAsync("v", "Protected");

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
 using k8s;
@@ -40,30 +41,30 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
         await using SimulatedFleet fleet = new(client, plan.Nodes);
         await fleet.StartAsync();
         say($"{plan.Nodes} agents serve; creating {plan.Volumes} volumes");
-        await using OperatorProcess @operator = OperatorProcess.Start(api.AdminKubeconfig);
+        await using OperatorProcess @operator = OperatorProcess.Start(["--kubeconfig", api.AdminKubeconfig, "--namespace", SimulatedFleet.Namespace]);
         long start = Stopwatch.GetTimestamp();
         await CreateVolumesAsync(client);
         say($"created after {Since(start):0} s");
         await UntilAsync(@operator, async () => (await VolumesAsync(client)).Count(v => Phase(v) == "Protected"), plan.Volumes, "Protected");
         double convergence = Since(start);
-        OperatorUsage converged = await @operator.UsageAsync();
+        OperatorUsage converged = await OperatorUsage.ReadAsync(@operator);
 
         say($"all Protected after {convergence:0} s; watching the operator at rest for {plan.RestSeconds} s");
-        OperatorUsage before = await @operator.UsageAsync();
+        OperatorUsage before = await OperatorUsage.ReadAsync(@operator);
         long restStart = Stopwatch.GetTimestamp();
         await Task.Delay(TimeSpan.FromSeconds(plan.RestSeconds));
-        OperatorUsage after = await @operator.UsageAsync();
+        OperatorUsage after = await OperatorUsage.ReadAsync(@operator);
         double rest = Since(restStart);
 
         SimulatedNode victim = fleet.Nodes[0];
         HashSet<string> lost = [.. victim.Primaries];
         say($"{victim.Name} loses its power with {lost.Count} primaries");
-        OperatorUsage beforeLoss = await @operator.UsageAsync();
+        OperatorUsage beforeLoss = await OperatorUsage.ReadAsync(@operator);
         long cut = Stopwatch.GetTimestamp();
         victim.CutPower();
         await UntilAsync(@operator, () => Task.FromResult(lost.Count(fleet.Promotions.ContainsKey)), lost.Count, "served elsewhere");
         double[] times = [.. lost.Select(uid => Stopwatch.GetElapsedTime(cut, fleet.Promotions[uid].At).TotalSeconds).Order()];
-        OperatorUsage end = await @operator.UsageAsync();
+        OperatorUsage end = await OperatorUsage.ReadAsync(@operator);
         return new ScaleResult(
             plan, convergence, converged.ApiCalls / plan.Volumes, converged.CpuSeconds,
             100 * (after.CpuSeconds - before.CpuSeconds) / rest, after.ResidentBytes, (after.ApiCalls - before.ApiCalls) / rest,
@@ -106,7 +107,7 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
             if (Since(said) > 10)
             {
                 said = Stopwatch.GetTimestamp();
-                OperatorUsage usage = await @operator.UsageAsync();
+                OperatorUsage usage = await OperatorUsage.ReadAsync(@operator);
                 say($"{now} of {wanted} {what} after {Since(start):0} s; operator: {usage.CpuSeconds:0} s of CPU, {usage.ApiCalls:0} API calls");
             }
 

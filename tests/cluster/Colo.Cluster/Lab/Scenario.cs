@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Colo.Cluster.Load;
 using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
@@ -51,19 +50,19 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
     /// must get none from then on.
     /// </summary>
     /// <returns>From the last answer of the old primary to the first of the new one.</returns>
-    internal static async Task<TimeSpan> TakeoverAsync(Writer old, Writer successor, Func<Task> fault)
+    internal static async Task<TimeSpan> TakeoverAsync(GuestWriter old, GuestWriter successor, Func<Task> fault)
     {
-        await old.ProgressAsync(500, Patience.Step);
+        await old.WaitForWritesAsync(500);
         await fault();
-        await successor.ProgressAsync(500, Patience.Step);
+        await successor.WaitForWritesAsync(500);
         return OneAfterTheOther(old, successor);
     }
 
     /// <summary>In no case two primaries acknowledge.</summary>
-    internal static TimeSpan OneAfterTheOther(Writer old, Writer successor)
+    internal static TimeSpan OneAfterTheOther(GuestWriter old, GuestWriter successor)
     {
-        old.LastAnswer!.Value.ShouldBeLessThan(successor.FirstAnswer!.Value, "two primaries acknowledged");
-        return Stopwatch.GetElapsedTime(old.LastAnswer.Value, successor.FirstAnswer.Value);
+        old.LastAck!.Value.ShouldBeLessThan(successor.FirstAck!.Value, "two primaries acknowledged");
+        return Stopwatch.GetElapsedTime(old.LastAck.Value, successor.FirstAck.Value);
     }
 }
 

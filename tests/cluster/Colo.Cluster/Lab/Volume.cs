@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using Colo.Cluster.Load;
 using Colo.Nbd.Client;
 using Colo.Testing;
 
@@ -14,7 +13,18 @@ internal sealed class Volume : IAsyncDisposable
     private const int SizeMebibytes = 64;
 
     /// <summary>Half of the disk: the rest stays as it is, so that a misplaced write is seen by the comparison of both replicas.</summary>
-    private const int JournalSlots = (SizeMebibytes << 20) / 2 / WriteJournal.SlotBytes;
+    private const int JournalSlots = (SizeMebibytes << 20) / 2 / WriteJournal.DefaultSlotBytes;
+
+    /// <summary>A few thousand requests a second, because the same machine runs the whole cluster.</summary>
+    private static readonly GuestWriterOptions Load = new()
+    {
+        Workers = 4,
+        Seed = 0,
+        MaxSlotsPerWrite = 4,
+        ReadBackRate = 1.0 / 16,
+        ThinkTime = TimeSpan.FromMilliseconds(1),
+        WaitTimeout = Patience.Step,
+    };
 
     private readonly KubeCluster cluster;
     private bool isDeleted;
@@ -75,7 +85,7 @@ internal sealed class Volume : IAsyncDisposable
         cluster.Kubectl.OutputAsync("annotate", "--overwrite", "rvol", Name, $"colo.dev/{annotation}={value}");
 
     /// <summary>A guest of this volume on a node; it has its disk as long as the node serves it.</summary>
-    public Writer WriterOn(Node node) => Writer.Start(Journal, () => EndpointOn(node));
+    public GuestWriter WriterOn(Node node) => GuestWriter.Start(() => Task.FromResult<NbdEndpoint?>(EndpointOn(node)), Load, Journal);
 
     /// <summary>The guest's unix socket on a node.</summary>
     /// <exception cref="IOException">the node is off.</exception>
@@ -93,8 +103,7 @@ internal sealed class Volume : IAsyncDisposable
         Node primary = cluster.NodeOf(await StatusAsync("currentPrimary"));
         await using (NbdClientDevice disk = await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = EndpointOn(primary) }))
         {
-            (int found, IReadOnlyList<string> wrong) = await Journal.VerifyAsync(disk);
-            wrong.Count.ShouldBe(0, $"{wrong.Count} slots are wrong:\n{string.Join('\n', wrong.Take(40))}");
+            int found = (await Journal.VerifyAsync(disk)).EnsureSuccess();
             Notes.Add($"{found} acknowledged blocks found right on {primary.Name}");
         }
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
-using Colo.Cluster.Load;
 using Colo.Testing;
 using Colo.Testing.Kube;
 
@@ -23,8 +22,8 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
     private async Task KillOperatorsAsync(Func<RunningTool, Task> moment)
     {
         Volume volume = await VolumeAsync();
-        await using Writer old = volume.WriterOn(volume.Primary);
-        await using Writer successor = volume.WriterOn(volume.Secondary);
+        await using GuestWriter old = volume.WriterOn(volume.Primary);
+        await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         await using RunningTool watch = RunningTool.Start(
             await KubePrograms.PathOfAsync("kubectl"),
             ["--kubeconfig", Site.Kubeconfig, "get", "rvol", volume.Name, "-w", "-o", "jsonpath={.status.term} {.status.phase}{'\\n'}"]);
@@ -39,7 +38,7 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
             await operators.KillAsync();
             killed = Stopwatch.GetTimestamp();
         });
-        Notes.Add("operators killed after", Stopwatch.GetElapsedTime(old.LastAnswer!.Value, killed));
+        Notes.Add("operators killed after", Stopwatch.GetElapsedTime(old.LastAck!.Value, killed));
         Notes.Add("kill of the node to first answer on the other node", silent);
 
         await volume.Primary.BootAsync();
@@ -54,9 +53,9 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Api_server_away_and_then_the_secondary_lost()
     {
         Volume volume = await VolumeAsync();
-        await using Writer guest = volume.WriterOn(volume.Primary);
-        await guest.ProgressAsync(500, Patience.Step);
-        guest.ForgetGap();
+        await using GuestWriter guest = volume.WriterOn(volume.Primary);
+        await guest.WaitForWritesAsync(500);
+        guest.ResetGap();
 
         await Cluster.StopApiServerAsync();
         try
@@ -74,7 +73,7 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
         }
 
         long start = Stopwatch.GetTimestamp();
-        await guest.ProgressAsync(500, Patience.Step);
+        await guest.WaitForWritesAsync(500);
         Notes.Add("API server back to writes going on", Stopwatch.GetElapsedTime(start));
 
         await volume.Secondary.BootAsync();
@@ -85,7 +84,7 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <summary>Without the arbiter nobody may note that the secondary misses writes, so none is acknowledged.</summary>
-    private static async Task WritesHoldAsync(Writer guest)
+    private static async Task WritesHoldAsync(GuestWriter guest)
     {
         // Past the peer's timeout, within which a write may still be waiting for the secondary.
         await Task.Delay(TimeSpan.FromSeconds(5));

@@ -1,9 +1,8 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
-using Colo.Cluster.Load;
-using Colo.EndToEnd.Tests.Guest;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Colo.Testing.Qemu;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -16,8 +15,8 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Node_of_the_primary_drained_and_then_switched_off()
     {
         Volume volume = await VolumeAsync(withLeader: true);
-        await using Writer old = volume.WriterOn(volume.Primary);
-        await using Writer successor = volume.WriterOn(volume.Secondary);
+        await using GuestWriter old = volume.WriterOn(volume.Primary);
+        await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         long start = Stopwatch.GetTimestamp();
         try
         {
@@ -31,10 +30,10 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
             silent.ShouldBeLessThan(Promise);
 
             await volume.WaitProtectedAsync();
-            successor.ForgetGap();
+            successor.ResetGap();
             await volume.Primary.KillAsync();
             await volume.WaitStatusAsync("secondaryState", "Stale");
-            await successor.ProgressAsync(500, Patience.Step);
+            await successor.WaitForWritesAsync(500);
             Notes.Add("drained node switched off: writes held for", successor.LongestGap);
             await volume.Primary.BootAsync();
         }
@@ -87,14 +86,14 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 
     private async Task RollAsync(Volume volume, Func<Task> roll)
     {
-        await using Writer guest = volume.WriterOn(volume.Primary);
-        await guest.ProgressAsync(500, Patience.Step);
-        guest.ForgetGap();
+        await using GuestWriter guest = volume.WriterOn(volume.Primary);
+        await guest.WaitForWritesAsync(500);
+        guest.ResetGap();
         long start = Stopwatch.GetTimestamp();
         await roll();
         await RolledOutAsync();
         Notes.Add("rollout took", Stopwatch.GetElapsedTime(start));
-        await guest.ProgressAsync(500, Patience.Step);
+        await guest.WaitForWritesAsync(500);
         Notes.Add("longest silence", guest.LongestGap);
 
         (await volume.StatusAsync("term")).ShouldBe("1", "a restart is no reason for a failover");

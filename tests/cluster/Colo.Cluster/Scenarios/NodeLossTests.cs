@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
-using Colo.Cluster.Load;
+using Colo.Testing;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -28,13 +28,13 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Secondary_killed()
     {
         Volume volume = await VolumeAsync();
-        await using Writer guest = volume.WriterOn(volume.Primary);
-        await guest.ProgressAsync(500, Patience.Step);
-        guest.ForgetGap();
+        await using GuestWriter guest = volume.WriterOn(volume.Primary);
+        await guest.WaitForWritesAsync(500);
+        guest.ResetGap();
 
         await volume.Secondary.KillAsync();
         await volume.WaitStatusAsync("secondaryState", "Stale");
-        await guest.ProgressAsync(1000, Patience.Step);
+        await guest.WaitForWritesAsync(1000);
         Notes.Add("writes held for", guest.LongestGap);
         guest.LongestGap.ShouldBeLessThan(Promise);
 
@@ -46,8 +46,8 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
 
     private static async Task<TimeSpan> KillPrimaryAsync(Volume volume)
     {
-        await using Writer old = volume.WriterOn(volume.Primary);
-        await using Writer successor = volume.WriterOn(volume.Secondary);
+        await using GuestWriter old = volume.WriterOn(volume.Primary);
+        await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         TimeSpan silent = await TakeoverAsync(old, successor, volume.Primary.KillAsync);
         Notes.Add("kill to first answer on the other node", silent);
 

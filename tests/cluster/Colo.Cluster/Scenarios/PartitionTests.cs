@@ -1,5 +1,5 @@
 using Colo.Cluster.Lab;
-using Colo.Cluster.Load;
+using Colo.Testing;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -13,8 +13,8 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Network_of_the_primary_cut()
     {
         Volume volume = await VolumeAsync();
-        await using Writer old = volume.WriterOn(volume.Primary);
-        await using Writer successor = volume.WriterOn(volume.Secondary);
+        await using GuestWriter old = volume.WriterOn(volume.Primary);
+        await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         Notes.Add("cut to first answer on the other node", await TakeoverAsync(old, successor, volume.Primary.CutAsync));
 
         // It lives, and it must go on saying nothing.
@@ -27,8 +27,8 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Agent_of_the_primary_frozen_and_thawed()
     {
         Volume volume = await VolumeAsync();
-        await using Writer old = volume.WriterOn(volume.Primary);
-        await using Writer successor = volume.WriterOn(volume.Secondary);
+        await using GuestWriter old = volume.WriterOn(volume.Primary);
+        await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         TimeSpan silent = await TakeoverAsync(old, successor, () => volume.Primary.SignalAsync("STOP", "colo-agent.dll"));
         Notes.Add("freeze to first answer on the other node", silent);
 
@@ -41,13 +41,13 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Agent_of_the_secondary_frozen_and_thawed()
     {
         Volume volume = await VolumeAsync();
-        await using Writer guest = volume.WriterOn(volume.Primary);
-        await guest.ProgressAsync(500, Patience.Step);
-        guest.ForgetGap();
+        await using GuestWriter guest = volume.WriterOn(volume.Primary);
+        await guest.WaitForWritesAsync(500);
+        guest.ResetGap();
 
         await volume.Secondary.SignalAsync("STOP", "colo-agent.dll");
         await volume.WaitStatusAsync("secondaryState", "Stale");
-        await guest.ProgressAsync(1000, Patience.Step);
+        await guest.WaitForWritesAsync(1000);
         Notes.Add("writes held for", guest.LongestGap);
         await volume.Secondary.SignalAsync("CONT", "colo-agent.dll");
 
@@ -61,29 +61,29 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Link_between_the_replicas_cut()
     {
         Volume volume = await VolumeAsync();
-        await using Writer guest = volume.WriterOn(volume.Primary);
-        await using Writer other = volume.WriterOn(volume.Secondary);
-        await guest.ProgressAsync(500, Patience.Step);
-        guest.ForgetGap();
+        await using GuestWriter guest = volume.WriterOn(volume.Primary);
+        await using GuestWriter other = volume.WriterOn(volume.Secondary);
+        await guest.WaitForWritesAsync(500);
+        guest.ResetGap();
 
         await volume.Primary.CutFromAsync(volume.Secondary);
         await volume.WaitStatusAsync("secondaryState", "Stale");
-        await guest.ProgressAsync(1000, Patience.Step);
+        await guest.WaitForWritesAsync(1000);
         Notes.Add("writes held for", guest.LongestGap);
         await volume.Primary.HealFromAsync(volume.Secondary);
 
         await volume.WaitProtectedAsync();
-        other.FirstAnswer.ShouldBeNull("the secondary served, although its primary lived");
+        other.FirstAck.ShouldBeNull("the secondary served, although its primary lived");
         await guest.DisposeAsync();
         await other.DisposeAsync();
         await volume.ProveAsync();
     }
 
-    private static async Task BackInOrderAsync(Volume volume, Writer old, Writer successor)
+    private static async Task BackInOrderAsync(Volume volume, GuestWriter old, GuestWriter successor)
     {
         await volume.WaitStatusAsync("currentSecondary", volume.Primary.Name);
         await volume.WaitProtectedAsync();
-        await successor.ProgressAsync(100, Patience.Step);
+        await successor.WaitForWritesAsync(100);
         OneAfterTheOther(old, successor);
         await old.DisposeAsync();
         await successor.DisposeAsync();

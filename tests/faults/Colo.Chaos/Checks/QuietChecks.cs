@@ -1,5 +1,4 @@
 using System.Globalization;
-using Colo.Chaos.Guests;
 using Colo.Chaos.World;
 using Colo.Nbd.Client;
 using Colo.Testing;
@@ -7,7 +6,7 @@ using Colo.Testing;
 namespace Colo.Chaos.Checks;
 
 /// <summary>What must hold once everything is healed, the volume is Protected and no guest writes. Each returns what is wrong.</summary>
-internal sealed class QuietChecks(Stage stage, History history)
+internal sealed class QuietChecks(Stage stage, Guests guests)
 {
     private const long MostResidentBytes = 700L << 20;
     private const int MostDescriptors = 400;
@@ -27,19 +26,15 @@ internal sealed class QuietChecks(Stage stage, History history)
     public async Task<IReadOnlyList<string>> RunAsync(VolumeRecord record)
     {
         List<string> wrong = [];
-        await using (NbdClientDevice device = await NodeGuest.ConnectAsync(stage.GuestSocket(record.Primary!), CancellationToken.None))
+        NbdEndpoint primary = NbdEndpoint.Unix(stage.GuestSocket(record.Primary!));
+        await using (NbdClientDevice device = await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = primary }))
         {
-            wrong.AddRange((await history.VerifyAsync(device)).Take(20));
+            wrong.AddRange((await guests.Journal.VerifyAsync(device)).Errors.Take(20));
         }
 
-        if (history.WrongRead is { } read)
+        if (guests.Moves > record.Term)
         {
-            wrong.Add(read);
-        }
-
-        if (history.Moves > record.Term)
-        {
-            wrong.Add(string.Create(CultureInfo.InvariantCulture, $"answers changed their node {history.Moves} times in {record.Term} terms"));
+            wrong.Add(string.Create(CultureInfo.InvariantCulture, $"answers changed their node {guests.Moves} times in {record.Term} terms"));
         }
 
         wrong.AddRange(await DisksAsync(record));

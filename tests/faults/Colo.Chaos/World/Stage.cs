@@ -158,7 +158,7 @@ internal sealed class Stage : IAsyncDisposable
                 kind: Node
                 metadata: {name: {{node}}, labels: {kubernetes.io/hostname: {{node}} } }
                 """);
-            agents[node] = new(links, node, Built.Program("Colo.Agent", "colo-agent"), AgentArguments(node, agentConfig), Path.Combine(logs, $"agent-{node}.log"));
+            agents[node] = new(links, node, AgentCommandLine.Program, AgentArguments(node, agentConfig), Path.Combine(logs, $"agent-{node}.log"));
             await agents[node].EnsureStartedAsync();
         }
 
@@ -180,18 +180,13 @@ internal sealed class Stage : IAsyncDisposable
         Uid = (string)(await api.SendAsync(HttpMethod.Get, VolumePath)).Body["metadata"]!["uid"]!;
     }
 
-    private IReadOnlyList<string> AgentArguments(string node, string kubeconfig) =>
-    [
-        "--node-name", node,
-        "--pool", "default=" + disks[node].Directory,
-        "--socket-directory", Path.Combine(Root(node), "s"),
-        "--memory-buffer-directory", Path.Combine(Root(node), "mem"),
-        "--grpc-listen", $"{links!.AddressOf(node)}:9540",
-        "--replication-listen", $"{links.AddressOf(node)}:9541",
-        "--metrics-listen", $"{links.AddressOf(node)}:9543",
-        "--kubeconfig", kubeconfig,
-        "--kubernetes-namespace", Namespace,
-    ];
+    private IReadOnlyList<string> AgentArguments(string node, string kubeconfig) => new AgentCommandLine(node, Root(node))
+    {
+        PoolDirectory = disks[node].Directory,
+        GrpcAddress = $"{links!.AddressOf(node)}:9540",
+        ReplicationAddress = $"{links.AddressOf(node)}:9541",
+        MetricsAddress = $"{links.AddressOf(node)}:9543",
+    }.Arguments("--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace);
 
     /// <summary>The CRD, and of the chart what says who may do what.</summary>
     private async Task<(string Operator, string Agent)> InstallAsync()

@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Net.Sockets;
 using Colo.Contracts;
 using Colo.Testing;
 using Grpc.Net.Client;
@@ -26,7 +24,7 @@ public sealed class TracedPair : IAsyncDisposable
         this.root = root;
         foreach (string node in new[] { "a", "b" })
         {
-            channels[node] = Open(Path.Combine(root, node, "grpc.sock"));
+            channels[node] = AgentUnderTest.OpenChannel(Path.Combine(root, node, "grpc.sock"));
         }
     }
 
@@ -48,18 +46,11 @@ public sealed class TracedPair : IAsyncDisposable
     public static string RecordsOf(string root) => Path.Combine(root, "records");
 
     /// <summary>As both the recorded agents and those that recover are started.</summary>
-    public static IReadOnlyList<string> Arguments(string root, string node, string run) =>
-    [
-        "--node-name", node,
-        "--pool", $"default={Path.Combine(root, node, "pool")}",
-        "--socket-directory", Path.Combine(run, "s"),
-        "--memory-buffer-directory", Path.Combine(root, node, "mem"),
-        "--grpc-listen", "unix:" + Path.Combine(run, "grpc.sock"),
-        "--replication-listen", "127.0.0.1:0",
-        "--metrics-listen", "127.0.0.1:0",
-        "--arbiter-directory", RecordsOf(root),
-        "--retry-interval", "50ms",
-    ];
+    public static IReadOnlyList<string> Arguments(string root, string node, string run) => new AgentCommandLine(node, Path.Combine(root, node))
+    {
+        SocketDirectory = Path.Combine(run, "s"),
+        GrpcAddress = "unix:" + Path.Combine(run, "grpc.sock"),
+    }.Arguments("--arbiter-directory", RecordsOf(root), "--retry-interval", "50ms");
 
     public static async Task<TracedPair> StartAsync(string root)
     {
@@ -118,7 +109,7 @@ public sealed class TracedPair : IAsyncDisposable
         string boot = Path.Combine(root, "boot_id");
         await File.WriteAllTextAsync(boot, RecordedBoot + "\n");
         string agents = string.Join(' ', new[] { "a", "b" }.Select(node =>
-            $"agent {node} dotnet exec {Path.Combine(AppContext.BaseDirectory, "colo-agent.dll")} "
+            $"agent {node} {AgentCommandLine.Program} "
             + string.Join(' ', Arguments(root, node, Path.Combine(root, node))) + " &"));
         string script = $$"""
             life() { echo $BASHPID >{{root}}/$1.pid; shift; exec "$@"; }
@@ -148,15 +139,7 @@ public sealed class TracedPair : IAsyncDisposable
             throw new InvalidOperationException($"the recording ended:\n{strace.Output}\n{strace.Error}");
         }
 
-        try
-        {
-            await client.StatusAsync(new StatusRequest());
-            return true;
-        }
-        catch (Grpc.Core.RpcException)
-        {
-            return false;
-        }
+        return await AgentUnderTest.AnswersAsync(client);
     }
 
     private async Task SignalAsync(string node, string signal)
@@ -178,17 +161,4 @@ public sealed class TracedPair : IAsyncDisposable
             return false;
         }
     }
-
-    private static GrpcChannel Open(string path) => GrpcChannel.ForAddress("http://localhost", new GrpcChannelOptions
-    {
-        HttpHandler = new SocketsHttpHandler
-        {
-            ConnectCallback = async (_, token) =>
-            {
-                Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-                await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), token);
-                return new NetworkStream(socket, ownsSocket: true);
-            },
-        },
-    });
 }

@@ -70,7 +70,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         TakenCheckpoint? checkpoint = run.Checkpoints.Find(c => c.ClosedEpoch == record.Epoch - 1);
         string? fault = checkpoint is null || record.Phase == Replication.EpochPhase.Committing
             ? null
-            : run.Journal.FaultAt(await File.ReadAllBytesAsync(flat), checkpoint.LastChange);
+            : run.History.FaultAt(await File.ReadAllBytesAsync(flat), checkpoint.LastChange);
         return fault is null ? null : $"{cut}: {active} is not the checkpoint that ended with change {checkpoint!.LastChange}: {fault}";
     }
 
@@ -88,7 +88,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         await a.Calls.AttachSecondaryAsync(volume, new("b", b.ReplicationAddress, "", ""), resync, wait: true, CancellationToken.None);
         Match mode = Resynced().Match(a.Log);
         Resyncs[mode.Groups["mode"].Value] = Resyncs.GetValueOrDefault(mode.Groups["mode"].Value) + 1;
-        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk ? run.Journal.Fault(disk, certain, possible) : "the primary refuses to be read";
+        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk ? run.History.Fault(disk, certain, possible) : "the primary refuses to be read";
         ToolResult compare = await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked("a"), Unlocked("b"));
         return fault is null && compare.ExitCode == 0 ? null : $"{cut}: {fault}\n{compare.Output}{compare.Error}\n{a.Log}\n{b.Log}";
     }
@@ -123,7 +123,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
             // promised nothing since the failover.
             bool isMixture = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
             return !isMixture ? "it is faulted"
-                : run.Journal.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain) ? "a flush was answered before the commit had ended"
+                : run.History.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain) ? "a flush was answered before the commit had ended"
                 : null;
         }
 
@@ -139,8 +139,8 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         }
 
         return wasPromoted && run.CommitsBuffer
-            ? run.Journal.FaultAfterFailover(disk, run.Checkpoints[^1].LastChange, run.LastOfOldPrimary, certain, possible)
-            : run.Journal.Fault(disk, certain, possible);
+            ? run.History.FaultAfterFailover(disk, run.Checkpoints[^1].LastChange, run.LastOfOldPrimary, certain, possible)
+            : run.History.Fault(disk, certain, possible);
     }
 
     private async Task<string?> SecondaryFaultAsync(Cut cut, RecoveredNode node, long certain, long possible)
@@ -166,7 +166,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
             return "it shows a last checkpoint, whose buffers were lost with the machine";
         }
 
-        string? fault = run.Journal.Fault(await File.ReadAllBytesAsync(machine.DiskOf(cut.Node)), certain, possible);
+        string? fault = run.History.Fault(await File.ReadAllBytesAsync(machine.DiskOf(cut.Node)), certain, possible);
         return fault is not null && run.CommitsBuffer && run.PromotionAsked <= possible ? null : fault;
     }
 

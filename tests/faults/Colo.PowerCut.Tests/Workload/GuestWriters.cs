@@ -20,15 +20,15 @@ public sealed class GuestWriters(RecordedRun run, int seed)
     /// <param name="sectors">Of that part; all of the disk where it is not said.</param>
     public Task WriteAsync(NbdClientDevice guest, int round, int changes, long firstSector = 0, long? sectors = null)
     {
-        before = run.Journal.Changes;
-        long share = (sectors ?? run.Journal.Sectors) / Writers;
+        before = run.History.Changes;
+        long share = (sectors ?? run.History.Sectors) / Writers;
         return Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => Task.Run(
             () => WriteAsync(guest, new Random((seed * 31) + (round * Writers) + writer), firstSector + (writer * share), share, changes))));
     }
 
     /// <summary>Each has made so many changes of the round, about.</summary>
     public Task WhenUnderWayAsync(int changes) =>
-        Eventually.TrueAsync(() => run.Journal.Changes > before + (Writers * changes), "the guest is under way");
+        Eventually.TrueAsync(() => run.History.Changes > before + (Writers * changes), "the guest is under way");
 
     /// <summary>In sectors of its own, one after another, until the primary is gone.</summary>
     private async Task WriteAsync(NbdClientDevice guest, Random random, long from, long share, int changes)
@@ -37,26 +37,26 @@ public sealed class GuestWriters(RecordedRun run, int seed)
         {
             int count = 1 + random.Next(random.Next(1, LargestSectors));
             long first = from + random.NextInt64(share - count);
-            GuestChange change = run.Journal.Ask(first, count, zeroes: random.Next(8) == 0, forceUnitAccess: random.Next(10) == 0);
+            GuestChange change = run.History.Ask(first, count, zeroes: random.Next(8) == 0, forceUnitAccess: random.Next(10) == 0);
             RequestFlags flags = change.ForceUnitAccess ? RequestFlags.ForceUnitAccess : RequestFlags.None;
             BlockStatus status = change.Zeroes
                 ? await guest.WriteZeroesAsync(new(first * CrashImage.SectorBytes, (long)count * CrashImage.SectorBytes), flags)
-                : await guest.WriteAsync(first * CrashImage.SectorBytes, GuestJournal.Payload(change), flags);
+                : await guest.WriteAsync(first * CrashImage.SectorBytes, DurabilityHistory.Payload(change), flags);
             if (status != BlockStatus.Ok)
             {
                 return;
             }
 
-            change.Acknowledged = GuestJournal.Now;
+            change.Acknowledged = DurabilityHistory.Now;
             if (random.Next(6) == 0)
             {
-                long asked = GuestJournal.Now;
+                long asked = DurabilityHistory.Now;
                 if (await guest.FlushAsync() != BlockStatus.Ok)
                 {
                     return;
                 }
 
-                run.Journal.Flushed(asked);
+                run.History.Flushed(asked);
             }
         }
     }

@@ -29,7 +29,7 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
             {
                 await writers.WriteAsync(guest, round, ChangesARound);
                 CheckpointReply reply = await pair.A.CheckpointAsync(new CheckpointRequest { Volume = At(1) });
-                run.Checkpoints.Add(new(reply.Sequence, run.Journal.Changes));
+                run.Checkpoints.Add(new(reply.Sequence, run.History.Changes));
             }
 
             Task writing = writers.WriteAsync(guest, Rounds, ChangesARound * 4);
@@ -38,14 +38,14 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
             await writing;
         }
 
-        run.LastOfOldPrimary = run.Journal.Changes;
+        run.LastOfOldPrimary = run.History.Changes;
         await PromoteAsync();
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("b", Uid)))
         {
             await writers.WriteAsync(guest, Rounds + 1, ChangesARound);
             await Eventually.TrueAsync(
                 async () => (await pair.B.StatusAsync(new StatusRequest { Uid = Uid })).Volumes[0].State != ReplicaState.FailingOver, "committed");
-            run.Committed = GuestJournal.Now;
+            run.Committed = DurabilityHistory.Now;
             await writers.WriteAsync(guest, Rounds + 2, ChangesARound);
         }
     }
@@ -57,7 +57,7 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     public async Task RunOutageAsync()
     {
         await MakeAsync();
-        long part = run.Journal.Sectors / 3;
+        long part = run.History.Sectors / 3;
         await using (NbdClientDevice guest = await NbdClient.ConnectAsync(pair.GuestUri("a", Uid)))
         {
             Task writing = writers.WriteAsync(guest, 0, ChangesARound * 2, 0, part);
@@ -82,15 +82,15 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         Recorded(new VolumeRecordFile(pair.Records, Uid).TryCreate(new(Uid, 1, "a", "b", SecondaryState.Syncing)));
         string replication = (await pair.B.StatusAsync(new StatusRequest())).Node.ReplicationAddress;
         await pair.B.PrepareAsync(Request(Role.Secondary));
-        run.Prepared["b"] = GuestJournal.Now;
+        run.Prepared["b"] = DurabilityHistory.Now;
         await pair.A.PrepareAsync(Request(Role.Primary));
-        run.Prepared["a"] = GuestJournal.Now;
+        run.Prepared["a"] = DurabilityHistory.Now;
         await pair.B.StartAsync(new StartRequest { Volume = At(1), Resync = ResyncMode.None });
         await pair.A.StartAsync(new StartRequest
         {
             Volume = At(1), Resync = ResyncMode.None, Peer = new Peer { Node = "b", ReplicationAddress = replication },
         });
-        run.Started = GuestJournal.Now;
+        run.Started = DurabilityHistory.Now;
     }
 
     private async Task PromoteAsync()
@@ -99,15 +99,15 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         VolumeRecord current = file.Read()!;
         VolumeRecord next = current with { Term = 2, Primary = "b", Secondary = "a", SecondaryState = SecondaryState.Stale };
         Recorded(file.TryReplace(current, next));
-        run.PromotionAsked = GuestJournal.Now;
+        run.PromotionAsked = DurabilityHistory.Now;
         await pair.B.StopAsync(new StopRequest { Volume = At(2), Failover = true, RecoveryPoint = recoveryPoint });
-        run.PromotionAnswered = GuestJournal.Now;
+        run.PromotionAnswered = DurabilityHistory.Now;
     }
 
     private void Recorded(RecordChange change)
     {
         change.Done.ShouldBeTrue();
-        run.Records.Add(new(GuestJournal.Now, change.Current!));
+        run.Records.Add(new(DurabilityHistory.Now, change.Current!));
     }
 
     private PrepareRequest Request(Role role) => new()

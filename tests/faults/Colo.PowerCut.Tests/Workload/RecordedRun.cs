@@ -15,7 +15,7 @@ public sealed class RecordedRun(string root, long sizeBytes)
 
     public long SizeBytes { get; } = sizeBytes;
 
-    public GuestJournal Journal { get; } = new(sizeBytes / CrashImage.SectorBytes);
+    public DurabilityHistory History { get; } = new(sizeBytes / CrashImage.SectorBytes);
 
     public List<TakenCheckpoint> Checkpoints { get; } = [new(0, 0)];
 

@@ -85,16 +85,15 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         await using ClusterPair pair = await ClusterPair.StartAsync(own, "default");
         string uid = await pair.CreateAsync("disk");
         string guest = pair.A.GuestUri(uid);
-        await Guest.WriteAsync(guest, 1, "0", "1M");
-
-        // The guest writes all the time. Every acknowledged write is checked at the end.
-        await using AcknowledgedWriter writer = AcknowledgedWriter.Open(guest);
+        await using GuestWriter writer = GuestWriter.Start(
+            guest, new() { Reconnect = false, ThinkTime = TimeSpan.FromMilliseconds(2) }, new WriteJournal(slots: 4096));
+        await writer.WaitForWritesAsync(1);
         await own.StopAsync();
-        await writer.MoreAsync(50, "writes while the API server is away and both replicas are healthy");
+        await writer.WaitForWritesAsync(50, "writes while the API server is away and both replicas are healthy");
         await Eventually.TrueAsync(
             async () => (await pair.A.ScrapeAsync()).Contains("colo_agent_lease_held{node=\"a\"} 0", StringComparison.Ordinal),
             "the lease is not renewed, and that is seen");
-        await writer.MoreAsync(50, "writes go on after it was noticed");
+        await writer.WaitForWritesAsync(50, "writes go on after it was noticed");
 
         await pair.B.KillAsync();
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "acknowledgements are held");
@@ -108,7 +107,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         writer.Acknowledged.ShouldBeLessThanOrEqualTo(acknowledged + 1);
 
         await own.StartAgainAsync();
-        await writer.MoreAsync(50, "writes go on when the API server is back");
+        await writer.WaitForWritesAsync(50, "writes go on when the API server is back");
         VolumeRecord record = (await pair.Record("disk", uid).ReadAsync(None)).ShouldNotBeNull();
         record.SecondaryState.ShouldBe(SecondaryState.Stale);
         record.Term.ShouldBe(1);

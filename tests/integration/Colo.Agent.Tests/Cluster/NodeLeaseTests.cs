@@ -68,7 +68,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         using TempDirectory directory = new(onTmpfs: true);
         await File.WriteAllTextAsync(directory.File("kubeconfig"), "kind: Nothing");
         ToolResult result = await Tool.RunAsync(
-            "dotnet", "exec", Path.Combine(AppContext.BaseDirectory, "colo-agent.dll"),
+            AgentCommandLine.Program,
             "--node-name", "a", "--pool", $"p={directory.File("p")}", "--kubeconfig", directory.File("kubeconfig"));
         result.ExitCode.ShouldBe(1);
         result.Error.ShouldStartWith("colo-agent: --kubernetes, --kubeconfig: ");

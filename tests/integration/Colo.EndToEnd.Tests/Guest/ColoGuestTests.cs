@@ -1,5 +1,6 @@
 using Colo.Testing;
 using Colo.Testing.Local;
+using Colo.Testing.Qemu;
 
 namespace Colo.EndToEnd.Tests.Guest;
 

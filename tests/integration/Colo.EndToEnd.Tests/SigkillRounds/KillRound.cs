@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Testing;
 
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
@@ -6,7 +7,7 @@ namespace Colo.EndToEnd.Tests.SigkillRounds;
 /// One round from Protected to Protected: kill under load, look at what the dead left, let the writer go on at whoever may serve, read
 /// everything back, bring the dead home.
 /// </summary>
-internal sealed class KillRound(TwoNodes nodes, JournalWriter writer, SigkillReport report, Random random)
+internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillReport report, Random random)
 {
     /// <summary>Answers before a kill and after it: enough that all workers have written on both sides of it.</summary>
     private const int Load = 200;
@@ -15,7 +16,7 @@ internal sealed class KillRound(TwoNodes nodes, JournalWriter writer, SigkillRep
 
     public async Task RunAsync(KillKind kind, Func<Task<int>> verify)
     {
-        await writer.ProgressAsync(Load);
+        await writer.WaitForWritesAsync(Load);
         await MomentAsync(150);
         await KillAsync(kind);
         foreach (string node in dead)
@@ -29,7 +30,7 @@ internal sealed class KillRound(TwoNodes nodes, JournalWriter writer, SigkillRep
             await StartOneOfAsync([.. dead]);
         }
 
-        await writer.ProgressAsync(Load, meanwhile: LetSomebodyServeAsync);
+        await writer.WaitForWritesAsync(Load, meanwhile: LetSomebodyServeAsync);
         report.Slots += await verify();
         while (dead.Count > 0)
         {

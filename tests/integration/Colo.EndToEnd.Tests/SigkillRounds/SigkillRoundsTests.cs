@@ -13,6 +13,9 @@ public sealed class SigkillRoundsTests : IDisposable
     private const long DiskBytes = 32 << 20;
     private const int RoundsBetweenComparisons = 3;
 
+    /// <summary>Smaller than the 4 KiB grain of copy-before-write, so that requests begin and end within grains.</summary>
+    private const int SlotBytes = 512;
+
     /// <summary>Without COLO_KILL_ROUNDS: no round begins later, once each kind had its turn.</summary>
     private static readonly TimeSpan Budget = TimeSpan.FromSeconds(90);
 
@@ -34,8 +37,11 @@ public sealed class SigkillRoundsTests : IDisposable
               resync: {maxBytesPerSecond: 33554432}
             """);
         TwoNodes nodes = new(new LocalLayout(directory.File("colo/local")));
-        Journal journal = new((int)(DiskBytes / Journal.SlotBytes), (ulong)seed);
-        await using JournalWriter writer = JournalWriter.Start(journal, colo.GuestSocket, colo.GuestExport, seed);
+        WriteJournal journal = new((int)(DiskBytes / SlotBytes), (ulong)seed, SlotBytes);
+        await using GuestWriter writer = GuestWriter.Start(
+            colo.GuestUri,
+            new() { Workers = 8, MaxSlotsPerWrite = 32, FuaRate = 1.0 / 16, Seed = seed, WaitTimeout = TimeSpan.FromSeconds(90) },
+            journal);
         KillKind kind = default;
         try
         {
@@ -45,7 +51,7 @@ public sealed class SigkillRoundsTests : IDisposable
             while (GoesOn(Stopwatch.GetElapsedTime(start)))
             {
                 kind = NextKind(random);
-                await new KillRound(nodes, writer, report, random).RunAsync(kind, () => VerifyAsync(colo, journal, writer));
+                await new KillRound(nodes, writer, report, random).RunAsync(kind, () => VerifyAsync(colo, writer));
                 report.Rounds++;
                 if (report.Rounds % RoundsBetweenComparisons == 0)
                 {
@@ -66,7 +72,7 @@ public sealed class SigkillRoundsTests : IDisposable
         }
         finally
         {
-            Console.WriteLine(report.ToText(seed, writer.AcknowledgedRequests, nodes.Record.Term));
+            Console.WriteLine(report.ToText(seed, writer.Acknowledged, nodes.Record.Term));
         }
     }
 
@@ -87,17 +93,17 @@ public sealed class SigkillRoundsTests : IDisposable
     }
 
     /// <summary>Reads all of the disk with a client that nobody here wrote.</summary>
-    private async Task<int> VerifyAsync(ColoLocal colo, Journal journal, JournalWriter writer)
+    private async Task<int> VerifyAsync(ColoLocal colo, GuestWriter writer)
     {
         await writer.PauseAsync();
         string copy = directory.File("copy.raw");
         (await Tool.RunAsync("nbdcopy", colo.GuestUri, copy)).EnsureSuccess();
-        int slots = journal.Verify(await File.ReadAllBytesAsync(copy));
+        int slots = writer.Journal.Verify(await File.ReadAllBytesAsync(copy), pin: true).EnsureSuccess();
         writer.Resume();
         return slots;
     }
 
-    private async Task CompareAsync(TwoNodes nodes, JournalWriter writer)
+    private async Task CompareAsync(TwoNodes nodes, GuestWriter writer)
     {
         await writer.PauseAsync();
         await nodes.UntilProtectedAsync();

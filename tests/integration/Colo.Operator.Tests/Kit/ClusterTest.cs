@@ -1,3 +1,5 @@
+using Colo.Nbd.Client;
+using Colo.Testing;
 using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests.Kit;
@@ -32,7 +34,10 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     protected async Task<(string Primary, string Secondary)> PairAsync() =>
         ((await Cluster.StatusAsync("v", "currentPrimary"))!, (await Cluster.StatusAsync("v", "currentSecondary"))!);
 
-    internal PersistentGuest StartGuest() => new(() => Cluster.StatusAsync("v", "endpoint.uri"));
+    /// <summary>Starts a guest that follows volume v from node to node.</summary>
+    protected GuestWriter StartGuest() => GuestWriter.Start(
+        async () => await Cluster.StatusAsync("v", "endpoint.uri") is { } uri ? NbdEndpoint.Parse(uri) : null,
+        new() { RequestTimeout = TimeSpan.FromSeconds(20), HandshakeTimeout = TimeSpan.FromSeconds(2) });
 
     protected static void Say(string text) => TestContext.Current.TestOutputHelper?.WriteLine(text);
 
@@ -45,7 +50,7 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
             await one.DisposeAsync();
         }
 
-        foreach (AgentProcess agent in Cluster.Agents.Values)
+        foreach (AgentUnderTest agent in Cluster.Agents.Values)
         {
             Say($"---- {agent.Node}\n{agent.Log}");
         }

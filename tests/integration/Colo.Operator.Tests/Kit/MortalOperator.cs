@@ -4,11 +4,12 @@ using Colo.Kubernetes;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 using Colo.Testing;
+using Colo.Testing.Kube;
 using Grpc.Core;
+using k8s;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using k8s;
 
 namespace Colo.Operator.Tests.Kit;
 

@@ -16,11 +16,11 @@ public sealed class AgentWatcherTests
     public async Task An_agent_that_is_killed_falls_silent_and_is_heard_again_when_it_returns()
     {
         using TempDirectory directory = new(onTmpfs: true);
-        await using RealAgent agent = await RealAgent.StartAsync("node-a", directory);
+        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
         await using AgentWatcher feed = NewFeed();
         feed.Changed += changes.Enqueue;
-        feed.Set("node-a", agent.Address);
+        feed.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
         feed.Describe("node-a").Status!.Pools.ShouldHaveSingleItem().Healthy.ShouldBeTrue();
 
@@ -37,9 +37,9 @@ public sealed class AgentWatcherTests
     public async Task A_frozen_agent_keeps_its_connection_and_is_silent_all_the_same()
     {
         using TempDirectory directory = new(onTmpfs: true);
-        await using RealAgent agent = await RealAgent.StartAsync("node-a", directory);
+        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         await using AgentWatcher feed = NewFeed();
-        feed.Set("node-a", agent.Address);
+        feed.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
 
         await agent.SignalAsync("STOP");
@@ -53,15 +53,15 @@ public sealed class AgentWatcherTests
     public async Task A_volume_that_appears_changes_and_goes_is_announced()
     {
         using TempDirectory directory = new(onTmpfs: true);
-        await using RealAgent agent = await RealAgent.StartAsync("node-a", directory);
+        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
         await using AgentWatcher feed = NewFeed();
         feed.Changed += changes.Enqueue;
-        feed.Set("node-a", agent.Address);
+        feed.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
 
         new VolumeRecordFile(directory.File("records"), Uid).TryCreate(new(Uid, 1, "node-a", "", SecondaryState.None)).Done.ShouldBeTrue();
-        await agent.Connection.Client.PrepareAsync(new PrepareRequest
+        await agent.Client.PrepareAsync(new PrepareRequest
         {
             Volume = new VolumeRef { Uid = Uid, Term = 1 }, Name = "v", Namespace = "test", Role = Role.Primary, SizeBytes = 4 << 20,
         });
@@ -69,7 +69,7 @@ public sealed class AgentWatcherTests
         (await feed.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().Volume!.Role.ShouldBe(Role.Primary);
 
         changes.Clear();
-        await agent.Connection.Client.DeleteAsync(new DeleteRequest { Volume = new VolumeRef { Uid = Uid, Term = 1 } });
+        await agent.Client.DeleteAsync(new DeleteRequest { Volume = new VolumeRef { Uid = Uid, Term = 1 } });
         await Eventually.TrueAsync(() => feed.NodesOf(Uid).Count == 0 && changes.Contains(new AgentChange("node-a", Uid)), "gone");
     }
 

@@ -11,7 +11,7 @@ internal sealed class DrivenVolume : IAsyncDisposable
     public const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-00000000d21e";
 
     private readonly TempDirectory directory = new(onTmpfs: true);
-    private readonly Dictionary<string, RealAgent> agents = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
     private VolumeDriver driver;
 
     private DrivenVolume()
@@ -57,17 +57,18 @@ internal sealed class DrivenVolume : IAsyncDisposable
 
     public List<SettledRequest> Settled { get; } = [];
 
-    public RealAgent this[string node] => agents[node];
+    public AgentUnderTest this[string node] => agents[node];
 
     public static async Task<DrivenVolume> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null)
     {
         DrivenVolume driven = new() { DeadNodeGrace = deadNodeGrace };
         driven.driver = driven.NewDriver();
         string[] names = [.. Enumerable.Range(0, nodes).Select(i => $"node-{(char)('a' + i)}")];
-        foreach (RealAgent agent in await Task.WhenAll(names.Select(n => RealAgent.StartAsync(n, driven.directory))))
+        (string root, string records) = (driven.directory.Path, driven.directory.File("records"));
+        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records))))
         {
             driven.agents.Add(agent.Node, agent);
-            driven.Feed.Set(agent.Node, agent.Address);
+            driven.Feed.Set(agent.Node, agent.GrpcAddress);
         }
 
         await Eventually.TrueAsync(() => names.All(n => driven.Feed.Describe(n).Answers), "the feed hears every agent");
@@ -82,9 +83,9 @@ internal sealed class DrivenVolume : IAsyncDisposable
     {
         await Feed.DisposeAsync();
         Feed = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
-        foreach (RealAgent agent in agents.Values)
+        foreach (AgentUnderTest agent in agents.Values)
         {
-            Feed.Set(agent.Node, agent.Address);
+            Feed.Set(agent.Node, agent.GrpcAddress);
         }
 
         driver = NewDriver();
@@ -152,7 +153,7 @@ internal sealed class DrivenVolume : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Feed.DisposeAsync();
-        foreach (RealAgent agent in agents.Values)
+        foreach (AgentUnderTest agent in agents.Values)
         {
             await agent.DisposeAsync();
         }

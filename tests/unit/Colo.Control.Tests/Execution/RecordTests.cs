@@ -47,7 +47,7 @@ public sealed class RecordTests
         string[] copies = [await GenerationAsync(volume, "node-a"), await GenerationAsync(volume, "node-b")];
         await using RunningTool guest = Guest.WriteForAWhile(volume.GuestUri(), 0x42);
         await Eventually.TrueAsync(
-            async () => (await volume[before.Primary].StatusAsync(DrivenVolume.Uid))!.Io.Write.Requests > 10, "the guest writes");
+            async () => (await volume[before.Primary].FindStatusAsync(DrivenVolume.Uid))!.Io.Write.Requests > 10, "the guest writes");
 
         volume.Records.Delete();
         await volume.UntilAsync(_ => volume.Records.Read() is not null, "there is a record again");
@@ -78,7 +78,7 @@ public sealed class RecordTests
 
         late.Done.ShouldBeFalse();
         late.Message.ShouldContain("revision");
-        (await volume[copy].StatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().State.ShouldBe(ReplicaState.Running);
+        (await volume[copy].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().State.ShouldBe(ReplicaState.Running);
         volume.Record.Term.ShouldBe(1);
     }
 
@@ -156,13 +156,13 @@ public sealed class RecordTests
         await Guest.WriteAsync(volume.GuestUri(), 0x33);
         volume.Record.ShouldSatisfyAllConditions(t => t.Term.ShouldBe(1), t => t.SecondaryState.ShouldBe(SecondaryState.Syncing));
 
-        RealAgent primary = volume[first.Primary];
+        AgentUnderTest primary = volume[first.Primary];
         await primary.KillAsync();
         Directory.Move(primary.PoolDirectory, primary.PoolDirectory + "-unmounted");
         await primary.StartAsync();
         await volume[first.Secondary].StartAsync();
         await volume.UntilAsync(r => r.Events.Any(e => e.Failed && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
-        (await primary.StatusAsync(DrivenVolume.Uid)).ShouldBeNull();
+        (await primary.FindStatusAsync(DrivenVolume.Uid)).ShouldBeNull();
 
         await primary.KillAsync();
         Directory.Delete(primary.PoolDirectory, recursive: true);
@@ -173,5 +173,5 @@ public sealed class RecordTests
     }
 
     private static async Task<string> GenerationAsync(DrivenVolume volume, string node) =>
-        (await volume[node].StatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().Generation;
+        (await volume[node].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().Generation;
 }

@@ -48,7 +48,7 @@ public sealed class RepairTests
         await volume.UntilProtectedAsync();
 
         volume.Settled.Last(s => s.Done).Message.ShouldContain($"{former} cannot be reached: writes that it acknowledges until it reads the record are lost");
-        (await volume[forced].StatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
+        (await volume[forced].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
         await Guest.ExpectAsync(volume.GuestUri(), 0);
     }
 }

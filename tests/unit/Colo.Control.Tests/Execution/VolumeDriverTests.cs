@@ -110,7 +110,7 @@ public sealed class VolumeDriverTests
             "a third node holds the second copy and the former one is cleared");
 
         volume.Record.Primary.ShouldBe(primary);
-        (await volume[former].StatusAsync(DrivenVolume.Uid)).ShouldBeNull();
+        (await volume[former].FindStatusAsync(DrivenVolume.Uid)).ShouldBeNull();
         await volume[primary].KillAsync();
         await volume.UntilAsync(r => r.Seen.Record!.Primary != primary && Ready(r), "the new copy takes over");
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);

@@ -1,14 +1,13 @@
 using System.Diagnostics;
 using System.Globalization;
-using Colo.Testing;
 
-namespace Colo.EndToEnd.Tests.Guest;
+namespace Colo.Testing.Qemu;
 
 /// <summary>
 /// A QEMU guest whose only disk is an NBD export. Emulated (TCG): no need for KVM, and a boot takes some ten seconds. It holds its
 /// I/O while the server is away (reconnect-delay), and stops rather than fails a write (werror=stop). Disposing it kills it.
 /// </summary>
-internal sealed class GuestVm : IAsyncDisposable
+public sealed class GuestVm : IAsyncDisposable
 {
     /// <summary>A hang detector for each step of the guest, generous enough for an emulated machine on a busy host.</summary>
     private static readonly TimeSpan StepTimeout = TimeSpan.FromMinutes(4);

@@ -1,9 +1,9 @@
-using Colo.Testing;
+using Colo.Testing.Local;
 
-namespace Colo.EndToEnd.Tests.Guest;
+namespace Colo.Testing.Qemu;
 
 /// <summary>A kernel of the distribution, and an initramfs made for it: busybox, the virtio modules, and init.sh.</summary>
-internal sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
+public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
 {
     /// <summary>Uses the newest kernel of /boot that a cloud image would boot, else the newest.</summary>
     public static async Task<GuestInitramfs> BuildAsync(TempDirectory directory)
@@ -14,7 +14,7 @@ internal sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
             .FirstOrDefault() ?? throw new FileNotFoundException("no /boot/vmlinuz-*: the guest needs a kernel (make deps)");
         string version = Path.GetFileName(kernel)["vmlinuz-".Length..];
         string root = Directory.CreateDirectory(directory.File("initramfs")).FullName;
-        string init = Path.Combine(AppContext.BaseDirectory, "Guest", "init.sh");
+        string init = Path.Combine(Built.Repository, "tests", "shared", "Colo.Testing", "Qemu", "guest-init.sh");
         string image = directory.File("initramfs.cpio.gz");
 
         (await Tool.BashAsync(

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
@@ -13,7 +14,7 @@ public sealed record GuestChange(long Number, long FirstSector, int Sectors, boo
 /// What the guest asked for and what it was answered, with the times of both. Writers own their sectors, so that changes of one sector
 /// never overlap in time.
 /// </summary>
-public sealed class GuestJournal(long sectors)
+public sealed class DurabilityHistory(long sectors)
 {
     public const int SectorBytes = CrashImage.SectorBytes;
 
@@ -72,7 +73,7 @@ public sealed class GuestJournal(long sectors)
         byte[] payload = new byte[change.Sectors * SectorBytes];
         for (int i = 0; i < change.Sectors && !change.Zeroes; i++)
         {
-            Fill(payload.AsSpan(i * SectorBytes, SectorBytes), change.Number, change.FirstSector + i);
+            WriteJournal.FillSlot(payload.AsSpan(i * SectorBytes, SectorBytes), change.FirstSector + i, change.Number);
         }
 
         return payload;
@@ -120,7 +121,7 @@ public sealed class GuestJournal(long sectors)
                     expected.Clear();
                     if (!change.Zeroes)
                     {
-                        Fill(expected, change.Number, sector);
+                        WriteJournal.FillSlot(expected, sector, change.Number);
                     }
 
                     matches = found.SequenceEqual(expected);
@@ -142,19 +143,7 @@ public sealed class GuestJournal(long sectors)
     {
         long number = BinaryPrimitives.ReadInt64LittleEndian(found);
         Span<byte> expected = stackalloc byte[SectorBytes];
-        Fill(expected, number, sector);
+        WriteJournal.FillSlot(expected, sector, number);
         return found.IndexOfAnyExcept((byte)0) < 0 ? "zeroes" : found.SequenceEqual(expected) ? $"change {number}" : "what nobody wrote there";
-    }
-
-    private static void Fill(Span<byte> sector, long number, long index)
-    {
-        BinaryPrimitives.WriteInt64LittleEndian(sector, number);
-        BinaryPrimitives.WriteInt64LittleEndian(sector[8..], index);
-        ulong state = ((ulong)number * 0x9E3779B97F4A7C15) ^ (ulong)index;
-        for (int at = 16; at < SectorBytes; at += 8)
-        {
-            state = (state * 6364136223846793005) + 1442695040888963407;
-            BinaryPrimitives.WriteUInt64LittleEndian(sector[at..], state);
-        }
     }
 }

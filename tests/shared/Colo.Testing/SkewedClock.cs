@@ -1,4 +1,4 @@
-namespace Colo.Operator.Tests.Kit;
+namespace Colo.Testing;
 
 /// <summary>A wall clock that is wrong by so much, for one process (libfaketime). Its monotonic clock is right, as on any machine whose time was set wrongly.</summary>
 /// <param name="Offset">As faketime writes it: +2d, -3h.</param>

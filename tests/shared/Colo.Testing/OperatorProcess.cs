@@ -1,7 +1,6 @@
-using Colo.Testing;
 using Colo.Testing.Local;
 
-namespace Colo.Operator.Tests.Kit;
+namespace Colo.Testing;
 
 /// <summary>A real colo-operator process.</summary>
 public sealed class OperatorProcess : IAsyncDisposable
@@ -12,7 +11,11 @@ public sealed class OperatorProcess : IAsyncDisposable
 
     public int Port { get; }
 
+    public int Pid => process.Pid;
+
     public string Log => process.Output + process.Error;
+
+    public string LogTail => Log is { Length: > 4000 } log ? log[^4000..] : Log;
 
     public bool HasExited => process.Process.HasExited;
 
@@ -21,7 +24,8 @@ public sealed class OperatorProcess : IAsyncDisposable
     public static OperatorProcess Start(IEnumerable<string> arguments, SkewedClock? clock = null)
     {
         int port = LoopbackPort.FindFree();
-        return new(RunningTool.Start(Built.Program("Colo.Operator", "colo-operator"), [.. arguments, $"--metrics-listen=127.0.0.1:{port}"], clock?.Environment), port);
+        string program = Built.Program("Colo.Operator", "colo-operator");
+        return new(RunningTool.Start(program, [.. arguments, $"--metrics-listen=127.0.0.1:{port}"], clock?.Environment), port);
     }
 
     /// <summary>SIGKILL.</summary>

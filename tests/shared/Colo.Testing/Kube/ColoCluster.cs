@@ -1,10 +1,8 @@
 using System.Net;
 using System.Text.Json.Nodes;
-using Colo.Testing;
-using Colo.Testing.Kube;
 using Colo.Testing.Local;
 
-namespace Colo.Operator.Tests.Kit;
+namespace Colo.Testing.Kube;
 
 /// <summary>
 /// A namespace of a real API server with real agents, without kubelets: agents and operator are processes with the rights of the chart's
@@ -13,25 +11,25 @@ namespace Colo.Operator.Tests.Kit;
 public sealed class ColoCluster : IAsyncDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
-    private readonly Dictionary<string, AgentProcess> agents = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
     private string agentKubeconfig = "";
 
     private ColoCluster(KubeApiServer server, string @namespace) => (Server, Namespace) = (server, @namespace);
 
     public KubeApiServer Server { get; }
 
-    public Testing.Kube.Kubectl Admin => Server.Admin;
+    public Kubectl Admin => Server.Admin;
 
     public string Namespace { get; }
 
     public string OperatorKubeconfig { get; private set; } = "";
 
-    public IReadOnlyDictionary<string, AgentProcess> Agents => agents;
+    public IReadOnlyDictionary<string, AgentUnderTest> Agents => agents;
 
     /// <summary>Node names are unique among all clusters of the server: a, b, c with the namespace behind.</summary>
     public string Node(string letter) => $"{letter}-{Namespace}";
 
-    public AgentProcess this[string letter] => agents[Node(letter)];
+    public AgentUnderTest this[string letter] => agents[Node(letter)];
 
     public static async Task<ColoCluster> StartAsync(KubeApiServer server, string @namespace, params IReadOnlyList<string> letters)
     {
@@ -45,16 +43,16 @@ public sealed class ColoCluster : IAsyncDisposable
         return cluster;
     }
 
-    public Task<AgentProcess> AddNodeAsync(string letter, params IReadOnlyList<string> extra) => AddNodeAsync(letter, null, extra);
+    public Task<AgentUnderTest> AddNodeAsync(string letter, params IReadOnlyList<string> extra) => AddNodeAsync(letter, null, extra);
 
-    public Task<AgentProcess> AddNodeAsync(string letter, SkewedClock? clock, params IReadOnlyList<string> extra) =>
+    public Task<AgentUnderTest> AddNodeAsync(string letter, SkewedClock? clock, params IReadOnlyList<string> extra) =>
         AddNodeAsync(letter, agentKubeconfig, clock, extra);
 
     /// <param name="letter">Of its name.</param>
     /// <param name="kubeconfig">How its agent reaches the API server.</param>
     /// <param name="clock">Null: the machine's.</param>
     /// <param name="extra">More arguments of the agent.</param>
-    public async Task<AgentProcess> AddNodeAsync(string letter, string kubeconfig, SkewedClock? clock, IReadOnlyList<string> extra)
+    public async Task<AgentUnderTest> AddNodeAsync(string letter, string kubeconfig, SkewedClock? clock, IReadOnlyList<string> extra)
     {
         string name = Node(letter);
         await Admin.ApplyAsync(
@@ -63,10 +61,10 @@ public sealed class ColoCluster : IAsyncDisposable
             kind: Node
             metadata: {name: {{name}}, labels: {kubernetes.io/hostname: {{name}} } }
             """);
-        AgentProcess agent = new(name, Path.Combine(directory.Path, letter), Namespace, kubeconfig, extra) { Clock = clock };
-        Directory.CreateDirectory(agent.Root);
+        string[] arguments = ["--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace, .. extra];
+        AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree()) { Clock = clock };
         agents[name] = agent;
-        agent.Start();
+        agent.Launch();
         return agent;
     }
 
@@ -142,7 +140,7 @@ public sealed class ColoCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        foreach (AgentProcess agent in agents.Values)
+        foreach (AgentUnderTest agent in agents.Values)
         {
             await agent.DisposeAsync();
         }

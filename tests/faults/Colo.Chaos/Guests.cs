@@ -1,0 +1,86 @@
+using System.Diagnostics;
+using Colo.Chaos.World;
+using Colo.Nbd.Client;
+using Colo.Testing;
+
+namespace Colo.Chaos;
+
+/// <summary>
+/// One writer on each node, all with the same journal. A writer never leaves its node. If a replaced primary went on acknowledging
+/// writes, <see cref="Moves"/> would exceed the number of terms.
+/// </summary>
+internal sealed class Guests(WriteJournal journal)
+{
+    private static readonly GuestWriterOptions Load = new()
+    {
+        Workers = 4,
+        ReadBackRate = 1.0 / 8,
+        FlushRate = 1.0 / 32,
+        AllowNewerReads = true,
+        HandshakeTimeout = TimeSpan.FromSeconds(2),
+
+        // A few hundred requests a second leave enough of two cores for the rest of the run.
+        ThinkTime = TimeSpan.FromMilliseconds(4),
+    };
+
+    private readonly Lock gate = new();
+    private GuestWriter[] writers = [];
+    private string? servingNode;
+    private long servingSince;
+    private long lastAck;
+
+    public WriteJournal Journal => journal;
+
+    public long Writes { get; private set; }
+
+    public long Reads { get; private set; }
+
+    public long Flushes { get; private set; }
+
+    /// <summary>How often the acknowledging node has changed. Each change needs a new term.</summary>
+    public int Moves { get; private set; }
+
+    /// <summary>The longest time between two acknowledgements in this round.</summary>
+    public TimeSpan LongestSilence { get; private set; }
+
+    public void Start(Stage stage, int round)
+    {
+        (LongestSilence, lastAck) = (TimeSpan.Zero, Stopwatch.GetTimestamp());
+        writers =
+        [
+            .. Stage.Nodes.Select((node, i) => GuestWriter.Start(
+                () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(stage.GuestSocket(node))),
+                Load with { Seed = (round * 100) + (i * 10), OnAcknowledged = sent => CountAcknowledgement(node, sent) },
+                journal)),
+        ];
+    }
+
+    public async Task StopAsync()
+    {
+        foreach (GuestWriter writer in writers)
+        {
+            await writer.DisposeAsync();
+            Reads += writer.Reads;
+            Flushes += writer.Flushes;
+        }
+    }
+
+    private void CountAcknowledgement(string node, long sent)
+    {
+        lock (gate)
+        {
+            Writes++;
+            long now = Stopwatch.GetTimestamp();
+            TimeSpan silence = Stopwatch.GetElapsedTime(lastAck, now);
+            LongestSilence = silence > LongestSilence ? silence : LongestSilence;
+            lastAck = now;
+
+            // The acknowledgement of a write that was sent before the last move may simply have arrived late.
+            if (node != servingNode && sent > servingSince)
+            {
+                Moves += servingNode is null ? 0 : 1;
+                (servingNode, servingSince) = (node, now);
+            }
+        }
+    }
+}

@@ -1,0 +1,231 @@
+using System.Net.Sockets;
+using Colo.Contracts;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace Colo.Testing;
+
+/// <summary>A real colo-agent process. A restart keeps its directory and its ports.</summary>
+public sealed class AgentUnderTest : IAsyncDisposable
+{
+    private readonly AgentCommandLine commandLine;
+    private readonly IReadOnlyList<string> extra;
+    private RunningTool? process;
+
+    /// <summary>Prepares an agent without starting it.</summary>
+    /// <param name="node">The node's name.</param>
+    /// <param name="root">The agent's own directory.</param>
+    /// <param name="extra">More arguments.</param>
+    /// <param name="grpcPort">If null, gRPC uses a unix socket.</param>
+    public AgentUnderTest(string node, string root, IReadOnlyList<string> extra, int? grpcPort = null)
+    {
+        Directory.CreateDirectory(root);
+        (this.extra, GrpcPort) = (extra, grpcPort.GetValueOrDefault());
+        commandLine = new(node, root)
+        {
+            ReplicationAddress = $"127.0.0.1:{LoopbackPort.FindFree()}",
+            MetricsAddress = $"127.0.0.1:{LoopbackPort.FindFree()}",
+        };
+        if (grpcPort is not null)
+        {
+            commandLine = commandLine with { GrpcAddress = $"127.0.0.1:{grpcPort}" };
+        }
+
+        Channel = grpcPort is null ? OpenChannel(GrpcSocket) : GrpcChannel.ForAddress($"http://{GrpcAddress}");
+        Client = new(Channel);
+    }
+
+    /// <summary>Directory of the record files. Empty if the agent has none.</summary>
+    public string ArbiterDirectory { get; init; } = "";
+
+    /// <summary>A command that runs the agent, such as setpriv.</summary>
+    public IReadOnlyList<string> Launcher { get; init; } = [];
+
+    /// <summary>Applies to the next start. Null means the machine's clock.</summary>
+    public SkewedClock? Clock { get; set; }
+
+    /// <summary>Applies to the next start.</summary>
+    public string PoolName { get; set; } = "default";
+
+    /// <summary>Directory of a second pool. Applies to the next start.</summary>
+    public string? OtherPool { get; set; }
+
+    public GrpcChannel Channel { get; }
+
+    public Agent.AgentClient Client { get; }
+
+    public string Node => commandLine.Node;
+
+    public string Root => commandLine.Root;
+
+    public string PoolDirectory => commandLine.PoolDirectory;
+
+    public string BufferDirectory => commandLine.BufferDirectory;
+
+    public string GrpcAddress => commandLine.GrpcAddress;
+
+    public string GrpcSocket => Path.Combine(Root, "grpc.sock");
+
+    public int GrpcPort { get; }
+
+    public string ReplicationAddress => commandLine.ReplicationAddress;
+
+    public string MetricsAddress => commandLine.MetricsAddress;
+
+    /// <summary>The output since the last start.</summary>
+    public string Log => process is null ? "" : process.Output + process.Error;
+
+    public int Pid => process!.Pid;
+
+    public bool HasExited => process!.Process.HasExited;
+
+    /// <summary>Starts an agent in a subdirectory of <paramref name="root"/> and waits until it answers.</summary>
+    public static Task<AgentUnderTest> StartAsync(string node, string root, string arbiter, params string[] extra) =>
+        StartUnderAsync([], node, root, arbiter, extra);
+
+    public static async Task<AgentUnderTest> StartUnderAsync(
+        string[] launcher, string node, string root, string arbiter, params string[] extra)
+    {
+        AgentUnderTest agent = new(node, Path.Combine(root, node), extra) { ArbiterDirectory = arbiter, Launcher = launcher };
+        try
+        {
+            await agent.StartAsync();
+            return agent;
+        }
+        catch
+        {
+            await agent.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Waits for two starts. If one fails, it stops the other agent.</summary>
+    public static async Task<(AgentUnderTest A, AgentUnderTest B)> BothAsync(Task<AgentUnderTest> a, Task<AgentUnderTest> b)
+    {
+        try
+        {
+            await Task.WhenAll(a, b);
+            return (await a, await b);
+        }
+        catch
+        {
+            foreach (Task<AgentUnderTest> started in new[] { a, b }.Where(t => t.IsCompletedSuccessfully))
+            {
+                await (await started).DisposeAsync();
+            }
+
+            throw;
+        }
+    }
+
+    public static GrpcChannel OpenChannel(string socketPath) => GrpcChannel.ForAddress("http://localhost", new GrpcChannelOptions
+    {
+        HttpHandler = new SocketsHttpHandler
+        {
+            ConnectCallback = async (_, token) =>
+            {
+                Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+                await socket.ConnectAsync(new UnixDomainSocketEndPoint(socketPath), token);
+                return new NetworkStream(socket, ownsSocket: true);
+            },
+        },
+    });
+
+    public static async Task<bool> AnswersAsync(Agent.AgentClient client, DateTime? deadline = null)
+    {
+        try
+        {
+            await client.StatusAsync(new StatusRequest(), deadline: deadline);
+            return true;
+        }
+        catch (RpcException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Starts or restarts the process and returns at once.</summary>
+    public void Launch()
+    {
+        string[] command =
+        [
+            .. Launcher,
+            AgentCommandLine.Program,
+            .. (commandLine with { PoolName = PoolName }).Arguments("--retry-interval", "100ms"),
+            .. ArbiterDirectory.Length == 0 ? Array.Empty<string>() : ["--arbiter-directory", ArbiterDirectory],
+            .. OtherPool is null ? Array.Empty<string>() : ["--pool", $"other={OtherPool}"],
+            .. extra,
+        ];
+        process = RunningTool.Start(command[0], command[1..], Clock?.Environment);
+    }
+
+    /// <summary>Starts or restarts the process and waits until it answers.</summary>
+    public Task StartAsync()
+    {
+        Launch();
+        return Eventually.TrueAsync(
+            () => HasExited ? throw new InvalidOperationException($"the agent of {Node} exited:\n{Log}") : AnswersAsync(Client),
+            $"the agent of {Node} answers");
+    }
+
+    /// <summary>Sends SIGKILL and waits for the exit.</summary>
+    public async Task KillAsync()
+    {
+        process!.Process.Kill();
+        await process.Process.WaitForExitAsync();
+    }
+
+    /// <summary>Sends SIGTERM and returns the exit status.</summary>
+    public async Task<int> TerminateAsync()
+    {
+        await SignalAsync("TERM");
+        return await WaitForExitAsync();
+    }
+
+    public async Task<int> WaitForExitAsync() => (await process!.WaitAsync()).ExitCode;
+
+    public async Task SignalAsync(string signal) => (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
+
+    public async Task<VolumeStatus> StatusAsync(string uid) => (await Client.StatusAsync(new StatusRequest { Uid = uid })).Volumes.Single();
+
+    /// <summary>Returns null if the agent has no replica of the volume.</summary>
+    public async Task<VolumeStatus?> FindStatusAsync(string uid)
+    {
+        try
+        {
+            return (await Client.StatusAsync(new StatusRequest { Uid = uid })).Volumes.SingleOrDefault();
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
+        {
+            return null;
+        }
+    }
+
+    public async Task<string> ScrapeAsync()
+    {
+        using HttpClient http = new();
+        return await http.GetStringAsync($"http://{MetricsAddress}/metrics");
+    }
+
+    public string DiskPath(string uid) => Path.Combine(PoolDirectory, uid, "disk.raw");
+
+    public string GuestSocket(string uid) => Path.Combine(commandLine.SocketDirectory, uid + ".sock");
+
+    public string GuestUri(string uid) => $"nbd+unix:///{uid}?socket={GuestSocket(uid)}";
+
+    public string VmViewUri(string uid) => $"nbd+unix:///{uid}?socket={GuestSocket(uid + "-vmview")}";
+
+    public async ValueTask DisposeAsync()
+    {
+        Channel.Dispose();
+        if (process is not null)
+        {
+            if (!HasExited)
+            {
+                await KillAsync();
+            }
+
+            await process.DisposeAsync();
+        }
+    }
+}
