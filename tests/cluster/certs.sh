@@ -18,7 +18,7 @@ make_certificate() {
       "${3:+subjectAltName=$3}") -out "$file.crt" 2>/dev/null
 }
 
-# make_kubeconfig FILE CERTIFICATE: with the certificates inside, so that the one file is enough
+# make_kubeconfig FILE CERTIFICATE: embeds the certificates, so that the file is self-contained.
 make_kubeconfig() {
   cat >"$1" <<YAML
 apiVersion: v1

@@ -3,7 +3,7 @@
 # One program of the control plane, in the namespace of the switch. A stop is SIGKILL; etcd's data stay.
 . "$(dirname "$0")/lib.sh"
 
-# setsid: it outlives this shell and gets no signal of its terminal.
+# With setsid the program outlives this shell and gets no signals from its terminal.
 launch() {
   local name=$1
   shift
@@ -15,8 +15,8 @@ launch() {
 }
 
 start_etcd() {
-  # Plain HTTP: the loopback is the namespace's own. No fsync: the data die with the cluster, and a busy disk must not look like a
-  # fault of the control plane.
+  # Plain HTTP is safe on the namespace's private loopback. fsync is off, because the data is disposable and a busy disk must not look like
+  # a control plane failure.
   launch etcd "$programs/etcd" --name=e2e --data-dir="$state/etcd" --unsafe-no-fsync --log-level=warn \
     --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379 \
     --listen-peer-urls=http://127.0.0.1:2380 --initial-advertise-peer-urls=http://127.0.0.1:2380 --initial-cluster=e2e=http://127.0.0.1:2380
@@ -47,10 +47,10 @@ start_kube-controller-manager() {
     --service-account-private-key-file="$c/accounts.key" --root-ca-file="$c/ca.crt" --use-service-account-credentials=true
     --cluster-signing-cert-file="$c/ca.crt" --cluster-signing-key-file="$c/ca.key"
     --allocate-node-cidrs=false --node-monitor-period=1s --node-monitor-grace-period="${node_grace_seconds}s"
-    # 5 and not 1: after all nodes were NotReady at once (as when they register) the controller changes from a stopped limiter to
-    # this rate, takes a stopped one for a rate of 1, and with 1 would find nothing to change: no pod is evicted any more.
+    # The rate must not be 1. After all nodes were NotReady at once, the controller replaces a stopped limiter only if the rate differs. It
+    # reads a stopped limiter as rate 1, and would never evict a pod again.
     --node-eviction-rate=5
-    # Else a cluster of three of which two are dead stops evicting.
+    # Keep evicting even if two of three nodes are dead.
     --unhealthy-zone-threshold=1 --large-cluster-size-threshold=1
   )
   launch kube-controller-manager "$programs/kube-controller-manager" "${arguments[@]}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# down.sh - ends what up.sh and node.sh started, and nothing else, and removes namespaces, cgroups and state. May be called twice.
+# down.sh - stops only what up.sh and node.sh started, and removes namespaces, cgroups and state. It is idempotent.
 . "$(dirname "$0")/lib.sh"
 
 for node in $(node_names); do
@@ -9,7 +9,7 @@ done
 for file in "$state"/pids/*; do
   [[ ! -e $file ]] || end_process "$(basename "$file")"
 done
-# Also of a cluster whose state was removed under it.
+# This also works if the state directory has been deleted.
 for namespace in $(ip netns list | cut -d' ' -f1 | grep "^$cluster-" || true); do ip netns delete "$namespace"; done
 cgroup_remove
 rm -rf "$state"

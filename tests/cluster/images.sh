@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# images.sh pause|project FOLDER - container images as archives, without a registry and without a daemon of Docker's.
+# images.sh pause|project FOLDER - builds container images as archives, without a registry or a Docker daemon.
 #
 #   pause     what a pod's sandbox runs
 #   project   the operator's and the agent's, from the Dockerfile at the root and what `dotnet publish` left in artifacts/publish
 #
-# Both stand on a base made once and kept in the cache (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images): Debian's essential
-# packages by mmdebstrap, and the .NET runtime of this machine's SDK. A new runtime, or a change of make_base, makes a new one.
+# Both use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
+# .NET runtime. It is rebuilt if the runtime or make_base changes.
 set -euo pipefail
 [[ ${COLO_OWN_MOUNTS:-} ]] || exec unshare --mount env COLO_OWN_MOUNTS=1 "$0" "$@"
 repo=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -15,7 +15,7 @@ out=$(cd "$2" && pwd)
 
 readonly cache=${COLO_IMAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/images}
 readonly runtime_image=localhost/colo/aspnet:10 pause_image=localhost/colo/pause:1
-# The names that the chart is told (eng/e2e.sh).
+# eng/e2e.sh passes the same names to the chart.
 readonly tag=${COLO_IMAGE_TAG:-e2e}
 
 say() { printf '%(%H:%M:%S)T images: %s\n' -1 "$*" >&2; }
@@ -27,14 +27,14 @@ runtime_version() { dotnet --list-runtimes | awk '$1 == "Microsoft.AspNetCore.Ap
 work=$(mktemp -d)
 trap clean_up EXIT
 clean_up() {
-  # buildah may leave its stores mounted; this script has a mount namespace of its own, so they are gone with it, but not before.
+  # buildah may leave its stores mounted until this script's mount namespace ends.
   awk -v under="$work/" 'index($2, under) == 1 { print $2 }' /proc/self/mounts | sort -r | xargs -r umount -l
   rm -rf "$work"
 }
-# A store of our own, so that nothing of the machine's is read or left behind.
+# Uses a private store and leaves the machine's own alone.
 buildah_in() { local store=$1; shift; buildah --root "$store" --runroot "$work/run" --storage-driver overlay "$@"; }
 
-# Into the cache, whole or not at all: made beside it and renamed.
+# Builds next to the cache and renames, so that the cache never holds a partial image.
 ensure_base() {
   local version key
   version=$(runtime_version)
@@ -82,14 +82,14 @@ make_base() {
 
 build_project() {
   local role build
-  # The base is read where it lies; what is built goes into a store of this run.
+  # Read the base from the cache and build into a temporary store.
   build=(buildah_in "$work/store" --storage-opt "overlay.imagestore=$base/store")
   mkdir -p "$work/store"
   for role in operator agent; do
     say "building colo-$role"
     "${build[@]}" build --quiet --isolation chroot --pull-never --target "$role" --tag "localhost/colo-$role:$tag" \
       --build-arg PUBLISHED_FROM=published --build-arg "RUNTIME_IMAGE=$runtime_image" "$repo" >/dev/null
-    # A Docker archive, since its layers are not compressed: nothing is sent far.
+    # A Docker archive saves the time for compressing the layers.
     rm -f "$out/$role.tar"
     "${build[@]}" push --quiet "localhost/colo-$role:$tag" "docker-archive:$out/$role.tar:localhost/colo-$role:$tag"
   done

@@ -1,4 +1,4 @@
-# Sourced by every script of this folder: settings, and what more than one of them does.
+# Settings and shared functions. Every script of this folder sources it.
 #
 #   COLO_CLUSTER   prefix of all namespaces, links and cgroups (default colo-e2e; two clusters need two names); short, since a
 #                  link's name has 15 characters
@@ -21,8 +21,8 @@ readonly pods=10.244                        # node I gives its pods 10.244.I.0/2
 readonly services=10.96.0.0/16 api_service_ip=10.96.0.1
 readonly switch_ns=$cluster-cp bridge=$cluster-br
 
-# How fast Kubernetes itself notices a dead node: its defaults (40 s, then 5 min until pods move) are too slow for a test. A
-# lease must not be longer than the grace period.
+# Kubernetes' defaults for a dead node (40 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
+# grace period.
 readonly node_lease_seconds=8 node_grace_seconds=8 eviction_seconds=5
 
 readonly pause_image=localhost/colo/pause:1
@@ -37,7 +37,7 @@ poll() {
   local end=$((SECONDS + $1)) what=$2
   shift 2
   until "$@" >/dev/null 2>&1; do
-    ((SECONDS < end)) || die "not within the time: $what"
+    ((SECONDS < end)) || die "timed out waiting for: $what"
     sleep 0.2
   done
 }
@@ -45,7 +45,7 @@ poll() {
 in_switch() { nsenter --net="/run/netns/$switch_ns" -- "$@"; }
 api() { in_switch "$programs/kubectl" --kubeconfig "$kubeconfig" "$@"; }
 
-# ---- processes: each is written down with its start time, and only what is still the same process is ever signalled ----
+# ---- processes: each PID is recorded with its start time, so that a reused PID is never signalled ----
 
 start_time() { sed 's/^.*) //' "/proc/$1/stat" 2>/dev/null | cut -d' ' -f20; }
 remember() { echo "$2 $(start_time "$2")" >"$state/pids/$1"; }   # NAME PID
@@ -63,13 +63,13 @@ end_process() {   # NAME: SIGKILL, since nothing here has a state worth saving a
 }
 ended() { ! pid_of "$1"; }
 
-# ---- cgroups (v1): one of the control plane, one a node, so that a node can be frozen and be weighed as a whole ----
+# ---- cgroups (v1): one for the control plane and one per node, to freeze a node and give it a CPU share ----
 
 cgroup_make() {
   local controller parent path
   for controller in "${cgroups[@]}"; do
     parent=/sys/fs/cgroup/$controller
-    [[ -d $parent ]] || die "no cgroup v1 hierarchy '$controller': these scripts know no other kind"
+    [[ -d $parent ]] || die "no cgroup v1 hierarchy '$controller': these scripts need cgroup v1"
     for path in "$parent/$cluster" "$parent/$cluster/$1"; do
       mkdir -p "$path"
       # A new cpuset is empty and admits no process.
@@ -98,7 +98,7 @@ freezer_of() { echo "/sys/fs/cgroup/freezer/$cluster/$1/freezer.state"; }
 node_number() { [[ $1 =~ ^node([1-9])$ ]] || die "a node is called node1 to node9, not '$1'"; echo "${BASH_REMATCH[1]}"; }
 node_ip() { echo "$network.1$(node_number "$1")"; }
 node_names() { local path; for path in "$state"/nodes/*/; do [[ ! -d $path ]] || basename "$path"; done; }
-# A command in all of a node's namespaces, as by ssh.
+# Runs a command in all namespaces of a node.
 in_node() {
   local node=$1 pid
   shift

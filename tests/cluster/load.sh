@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# load.sh ARCHIVE... - OCI or Docker archives into containerd of all running nodes; nodes that boot later get them at their boot.
+# load.sh ARCHIVE... - imports OCI or Docker archives on all running nodes. Other nodes import them when they boot.
 . "$(dirname "$0")/lib.sh"
 
 imports=()
@@ -8,7 +8,7 @@ for archive in "$@"; do
 done
 for node in $(node_names); do
   pid_of "$node" >/dev/null || continue
-  # Through the node's own disk: it does not see the machine's files.
+  # Copy to the node's disk, because the node cannot see this machine's files.
   for archive in "$@"; do
     ln -f "$state/images/$(basename "$archive")" "$state/nodes/$node/disk/var/lib/colo-images/"
     in_node "$node" bash /colo/cluster/node-init.sh import "/var/lib/colo-images/$(basename "$archive")" &

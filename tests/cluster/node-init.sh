@@ -9,7 +9,7 @@ boot() {
   cd "$NODE_ROOT"
   mkdir -p proc sys dev run tmp usr colo/programs colo/cluster old
   bind_read_only /usr usr
-  # Not $PROGRAMS itself: it may hold links that lead nowhere in here.
+  # $PROGRAMS itself may hold symbolic links that do not resolve inside the node.
   bind_read_only "$(dirname "$(readlink -f "$PROGRAMS/kubelet")")" colo/programs
   bind_read_only "$SCRIPTS" colo/cluster
   local name
@@ -32,7 +32,7 @@ boot() {
 
 bind_read_only() { mount --bind "$1" "$2"; mount -o remount,bind,ro "$2"; }
 
-# Its own /dev, so that a privileged pod reaches only what is listed here.
+# The node gets its own /dev, so that a privileged pod reaches only these devices.
 make_devices() {
   mount -t tmpfs -o mode=755 dev dev
   local device
@@ -60,8 +60,7 @@ make_cgroups() {
   done
 }
 
-# The kubelet sets sysctls that belong to the whole machine (panic_on_oops!), unless they have its values already: so it is shown
-# files that have them.
+# The kubelet sets machine-wide sysctls such as panic_on_oops, unless they already have its values. Show it fake files that do.
 hide_shared_sysctls() {
   local key value file
   while read -r key value; do
@@ -99,7 +98,7 @@ keep_running() {
   shift
   while :; do
     "$@" >>"/var/log/node/$name.log" 2>&1 </dev/null || true
-    echo "$(date +%T) $name ended; it is started again"
+    echo "$(date +%T) $name exited; restarting it"
     sleep 1
   done
 }

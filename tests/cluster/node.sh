@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# node.sh VERB NODE - a machine of the cluster, and what may befall it. NODE is node1 to node9.
+# node.sh VERB NODE - controls one machine of the cluster. NODE is node1 to node9.
 #
-#   boot         on: from its disk where it has one, else from a new one
-#   kill         loses its power: no process ends in order, no connection is closed
-#   cut          its network cable is pulled; its processes go on
-#   freeze       hangs: every process stops, its kernel still answers and keeps connections open
+#   boot         starts the node, and creates its disk if needed
+#   kill         cuts its power, without closing any connection
+#   cut          disconnects its network; its processes keep running
+#   freeze       stops all its processes; its connections stay open
 #   heal         undoes cut and freeze
-#   sh COMMAND   runs a command on it, as by ssh
-#   pids WORD    its processes whose command line has WORD, by the machine's process ids
+#   sh COMMAND   runs a command on the node
+#   pids WORD    prints the host PIDs of its processes whose command line contains WORD
 . "$(dirname "$0")/lib.sh"
 . "$here/certs.sh"
 verb=$1 node=$2 ip=$(node_ip "$2")
@@ -39,7 +39,7 @@ boot() {
   remember "$node" "$init"
 }
 
-# One end in the node as eth0, the other a port of the switch. A fixed address, so that its peers' ARP entries outlive a reboot.
+# Connects the node's eth0 to the switch. The MAC address is fixed, so that ARP entries stay valid after a reboot.
 make_cable() {
   in_switch ip link delete "$cable" 2>/dev/null || true    # of its last life
   ip netns delete "$ns" 2>/dev/null || true
@@ -53,14 +53,14 @@ make_cable() {
   "${inside[@]}" ip link set eth0 up
   "${inside[@]}" ip route add default via "$switch_ip"
   "${inside[@]}" sysctl -qw net.ipv4.ip_forward=1
-  # All that is needed of kube-proxy here: the API server's service address.
+  # Replaces kube-proxy for the only service that is needed, the API server.
   local chain
   for chain in PREROUTING OUTPUT; do
     "${inside[@]}" iptables -w -t nat -A $chain -d "$api_service_ip" -p tcp --dport 443 -j DNAT --to-destination "$switch_ip:6443"
   done
 }
 
-# What stays over power losses: /etc, /var and the like. Its /usr is the machine's, read only.
+# /etc and /var survive a power loss. /usr is this machine's, mounted read-only.
 make_disk() {
   mkdir -p "$disk"/{etc,opt,home,root,srv,mnt,var/{log,tmp,cache,lib/{kubelet,containerd,colo-images}}}
   cp -a /etc/. "$disk/etc/"
@@ -128,7 +128,7 @@ resolvConf: /etc/resolv.conf
 YAML
 }
 
-# The cable first: the sockets of dying processes send FIN or RST, which a machine without power does not.
+# Disconnect first. Dying processes send FIN or RST, but a machine without power does not.
 kill_() {
   in_switch ip link set "$cable" down
   end_process "$node"        # its PID 1: the kernel ends every process of the pid namespace with it

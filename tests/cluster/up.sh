@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# up.sh [NODES] - a Kubernetes control plane behind a switch of its own, and that many nodes (3). down.sh ends it.
+# up.sh [NODES] - starts a Kubernetes control plane and NODES nodes (default 3). down.sh removes them.
 #
-# The switch is a bridge in a network namespace, where the control plane lives too; each node hangs on it by a cable (a veth pair)
-# that can be cut. Nothing of it touches the machine's own network: `nsenter --net=/run/netns/colo-e2e-cp` leads in.
+# The switch is a bridge in the control plane's network namespace. A veth pair connects each node to it. The machine's own network is not
+# changed. Enter with `nsenter --net=/run/netns/colo-e2e-cp`.
 . "$(dirname "$0")/lib.sh"
 . "$here/certs.sh"
 nodes=${1:-3}
@@ -17,8 +17,8 @@ mkdir -p "$state"/{pids,logs,nodes,images,certs}
 make_switch() {
   ip netns add "$switch_ns"
   in_switch ip link set lo up
-  # A fixed address: a bridge else takes the lowest of its ports', and a node that comes or goes would change the API server's
-  # under all the others, which lose it until their ARP entries expire. forward_delay 0: a port works as soon as it is up.
+  # The MAC address is fixed. Otherwise the bridge takes the lowest address of its ports, and adding or removing a node would cut the others
+  # off until their ARP entries expire. With forward_delay 0 a port works at once.
   in_switch ip link add "$bridge" address 02:88:00:00:00:01 type bridge forward_delay 0
   in_switch ip address add "$switch_ip/24" dev "$bridge"
   in_switch ip link set "$bridge" up

@@ -2,11 +2,7 @@ using Colo.Testing;
 
 namespace Colo.Chaos.Tests;
 
-/// <summary>
-/// The first rounds of one seed, in a process of its own: they show that the means of `make chaos` work; to look for what nobody has seen is
-/// for its long runs.
-/// Without root it has neither network namespaces nor disks that fail, and kills and freezes processes only.
-/// </summary>
+/// <summary>Runs the first rounds of one seed, to show that `make chaos` works. Without root it only kills and freezes processes.</summary>
 public sealed class BoundedRunTests(ITestOutputHelper output)
 {
     private static readonly string Program = Path.Combine(AppContext.BaseDirectory, "colo-chaos.dll");

@@ -5,13 +5,13 @@ using Colo.Testing;
 
 namespace Colo.Chaos.Tests;
 
-/// <summary>The disk that can fail: an agent's files live on it as on any other file system, and meet each fault where a real disk has it.</summary>
+/// <summary>The faulty disk behaves like an ordinary file system, and fails like a real disk.</summary>
 public sealed class FaultyDiskTests
 {
     private const int Block = 4096;
 
     [Fact]
-    public async Task An_agents_files_are_on_it_what_they_are_elsewhere()
+    public async Task Files_behave_as_on_any_other_file_system()
     {
         using TempDirectory root = new(onTmpfs: true);
         await using FaultyDisk disk = await CreateAsync(root);
@@ -40,7 +40,7 @@ public sealed class FaultyDiskTests
     }
 
     [Fact]
-    public async Task A_failing_disk_answers_EIO_until_it_is_well_and_has_lost_nothing_that_it_had_answered()
+    public async Task A_failing_disk_returns_EIO_until_healed_and_loses_no_completed_write()
     {
         using TempDirectory root = new(onTmpfs: true);
         await using FaultyDisk disk = await CreateAsync(root);
@@ -64,7 +64,7 @@ public sealed class FaultyDiskTests
     }
 
     [Fact]
-    public async Task A_disk_that_hangs_answers_when_it_goes_on_and_a_full_one_when_there_is_space()
+    public async Task A_hung_or_full_disk_works_again_when_healed()
     {
         using TempDirectory root = new(onTmpfs: true);
         await using FaultyDisk disk = await CreateAsync(root);
@@ -83,7 +83,7 @@ public sealed class FaultyDiskTests
 
     private static Task<FaultyDisk> CreateAsync(TempDirectory root)
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting needs root");
         return FaultyDisk.CreateAsync(root.Path, "colo-chaos-test", canFail: true);
     }
 }

@@ -43,13 +43,13 @@ internal sealed class Guests(WriteJournal journal)
     /// <summary>The longest time between two acknowledgements in this round.</summary>
     public TimeSpan LongestSilence { get; private set; }
 
-    public void Start(Stage stage, int round)
+    public void Start(Testbed testbed, int round)
     {
         (LongestSilence, lastAck) = (TimeSpan.Zero, Stopwatch.GetTimestamp());
         writers =
         [
-            .. Stage.Nodes.Select((node, i) => GuestWriter.Start(
-                () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(stage.GuestSocket(node))),
+            .. Testbed.Nodes.Select((node, i) => GuestWriter.Start(
+                () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node))),
                 Load with { Seed = (round * 100) + (i * 10), OnAcknowledged = sent => CountAcknowledgement(node, sent) },
                 journal)),
         ];

@@ -4,11 +4,11 @@ using Colo.Chaos;
 using Colo.Testing.Local;
 using Spectre.Console;
 
-Option<int> rounds = new("--rounds") { DefaultValueFactory = _ => 20, Description = "rounds at most" };
-Option<int?> seed = new("--seed") { Description = "of the schedule; another one each time where none is given" };
-Option<int> first = new("--first-round") { DefaultValueFactory = _ => 0, Description = "begin with this round of the seed" };
-Option<int> seconds = new("--seconds") { DefaultValueFactory = _ => 86_400, Description = "no round begins later than so long after the start" };
-RootCommand command = new("Real agents, operator and API server, faults by a seed, a guest whose every write is checked. Root for links and disks.")
+Option<int> rounds = new("--rounds") { DefaultValueFactory = _ => 20, Description = "Maximum number of rounds" };
+Option<int?> seed = new("--seed") { Description = "Seed of the fault schedule (default: random)" };
+Option<int> first = new("--first-round") { DefaultValueFactory = _ => 0, Description = "Number of the first round" };
+Option<int> seconds = new("--seconds") { DefaultValueFactory = _ => 86_400, Description = "Start no round after this time" };
+RootCommand command = new("Injects random faults into agents, operator and API server, and checks every write. Network and disk faults need root.")
 {
     rounds, seed, first, seconds,
 };
@@ -33,19 +33,19 @@ command.SetAction(async (arguments, token) =>
     }
     catch (OperationCanceledException)
     {
-        Say("stopped; everything that was made is removed");
+        Say("stopped and cleaned up");
         return 130;
     }
 
     report.Print(AnsiConsole.Console);
-    foreach (string wrong in report.Wrong)
+    foreach (string wrong in report.Failures)
     {
         Say("WRONG: " + wrong);
     }
 
-    if (report.Wrong.Count == 0)
+    if (report.Failures.Count == 0)
     {
-        Say(report.IsStopped ? "stopped; everything that was made is removed" : "everything held");
+        Say(report.IsStopped ? "stopped and cleaned up" : "everything held");
         return report.IsStopped ? 130 : 0;
     }
 
@@ -54,5 +54,5 @@ command.SetAction(async (arguments, token) =>
     return 1;
 });
 
-// Ctrl-C: time to end processes, mounts and namespaces, far above the default of two seconds.
+// After Ctrl-C, the cleanup needs far more than the default two seconds.
 return await command.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromMinutes(2) });

@@ -6,7 +6,7 @@ using Spectre.Console;
 
 namespace Colo.Chaos;
 
-/// <summary>What was done to the product, what it did, and what is wrong with that.</summary>
+/// <summary>The statistics and failures of a run.</summary>
 internal sealed class Report
 {
     private readonly List<TimeSpan> silences = [];
@@ -14,13 +14,12 @@ internal sealed class Report
     private readonly List<(string What, string Value)> figures = [];
     private int switchoverRounds;
 
-    /// <summary>Empty: everything held.</summary>
-    public List<string> Wrong { get; } = [];
+    public List<string> Failures { get; } = [];
 
-    /// <summary>By Ctrl-C; the round that was under way does not count.</summary>
+    /// <summary>The run was interrupted. The unfinished round does not count.</summary>
     public bool IsStopped { get; set; }
 
-    /// <summary>The last that began.</summary>
+    /// <summary>The last round that started.</summary>
     public int Round { get; set; }
 
     public int Rounds => silences.Count;
@@ -53,13 +52,13 @@ internal sealed class Report
         Add("reads checked, flushes", $"{guests.Reads}, {guests.Flushes}");
         Add("terms begun: by failovers, by switchovers", $"{Terms - watch.Switchovers}, {watch.Switchovers}");
         Add("moves of the primary that guests saw", $"{guests.Moves}");
-        Add("rounds in which a switchover was asked for", $"{switchoverRounds}");
+        Add("rounds with a switchover request", $"{switchoverRounds}");
         Add("longest silence of a round: median, worst", $"{Median(silences):0.0} s, {Worst(silences):0.0} s");
         Add("Protected after the last heal: median, worst", $"{Median(heals):0.0} s, {Worst(heals):0.0} s");
         Add("slots compared with the journal", $"{(long)Rounds * guests.Journal.Slots}");
         Add("pairs of disks compared byte by byte", $"{Rounds}");
         Add("overlays checked by qemu-img", $"{OverlaysChecked}");
-        Add("checks made", $"{Rounds} times each of {QuietChecks.Names.Count}");
+        Add("checks made", $"{Rounds} times each of {RoundChecks.Names.Count}");
     }
 
     public void Print(IAnsiConsole console)
@@ -71,7 +70,7 @@ internal sealed class Report
         }
 
         console.Write(table);
-        console.WriteLine("checked each round: " + string.Join("; ", QuietChecks.Names));
+        console.WriteLine("checked each round: " + string.Join("; ", RoundChecks.Names));
     }
 
     private void Add(string what, FormattableString value) => figures.Add((what, value.ToString(CultureInfo.InvariantCulture)));

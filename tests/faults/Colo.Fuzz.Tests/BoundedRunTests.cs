@@ -5,8 +5,8 @@ using Colo.Testing;
 namespace Colo.Fuzz.Tests;
 
 /// <summary>
-/// The fuzzer's bounded run, in a process of its own: even a stack overflow or a heap that is full fails here and nowhere else. The
-/// seed is another one each time and printed; `colo-fuzz` with it repeats the run.
+/// Runs the fuzzer briefly in a separate process, so that even a stack overflow fails only this test. Pass the printed seed to `colo-fuzz`
+/// to repeat the run.
 /// </summary>
 public sealed partial class BoundedRunTests(ITestOutputHelper output)
 {
@@ -18,7 +18,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     private static readonly string Fuzzer = Path.Combine(AppContext.BaseDirectory, "colo-fuzz.dll");
 
     [Fact]
-    public async Task Hostile_bytes_at_every_door_give_a_clear_error_no_crash_no_hang_and_bounded_memory()
+    public async Task Damaged_input_causes_no_crash_no_hang_and_no_unbounded_allocation()
     {
         ToolResult result = await Tool.RunAsync(
             "dotnet",
@@ -36,7 +36,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [Fact]
     public async Task The_same_seed_and_number_make_the_same_input()
     {
-        // A finding that cannot be had again is none: two processes, one seed, and a target that says what it reached.
+        // Failures must be reproducible, so two runs with one seed must report the same.
         string[] words = [Fuzzer, "--target", "qcow2", "--seed", "12345", "--only", "77"];
         string first = (await Tool.RunAsync("dotnet", words)).EnsureSuccess();
         string second = (await Tool.RunAsync("dotnet", words)).EnsureSuccess();
@@ -50,7 +50,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData("allocate", 1)]
     [InlineData("hang", 2)]
     [InlineData("nothing", 0)]
-    public async Task The_driver_notices_what_it_is_there_to_notice(string behaviour, int exit)
+    public async Task The_fuzzer_detects_each_kind_of_failure(string behaviour, int exit)
     {
         using TempDirectory directory = new();
         await File.WriteAllTextAsync(directory.File("input"), behaviour);
@@ -71,7 +71,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData("--seed", "x")]
     [InlineData("--only", "1")]
     [InlineData("--seconds")]
-    public async Task A_wrong_word_is_refused_with_the_usage(params string[] words)
+    public async Task An_invalid_argument_prints_the_usage(params string[] words)
     {
         ToolResult result = await Tool.RunAsync("dotnet", [Fuzzer, .. words]);
         result.ExitCode.ShouldBe(64);

@@ -2,15 +2,14 @@ using System.Security.Cryptography;
 
 namespace Colo.Fuzz;
 
-/// <summary>The seeds of one target: the files of its folder, in the order of their names. Those beginning with '_' are not seeds
-/// but parts that a target uses itself.</summary>
+/// <summary>The seed files of one target, sorted by name. Files that begin with '_' are fixed parts for the target, not seeds.</summary>
 internal sealed class Corpus
 {
     private Corpus(IReadOnlyList<byte[]> seeds) => Seeds = seeds;
 
     public IReadOnlyList<byte[]> Seeds { get; }
 
-    /// <exception cref="InvalidDataException">there are none: a fuzzer without seeds finds nothing and must not look green.</exception>
+    /// <exception cref="InvalidDataException">There are no seeds, so a run would test nothing.</exception>
     public static Corpus Load(string folder, string target)
     {
         string path = Path.Combine(folder, target);

@@ -2,7 +2,6 @@ using System.Globalization;
 
 namespace Colo.Fuzz;
 
-/// <summary>What the command line asks for.</summary>
 internal sealed record FuzzOptions
 {
     public const string AllTargets = "all";
@@ -41,7 +40,7 @@ internal sealed record FuzzOptions
 
     public string Out { get; private set; } = Directory.GetCurrentDirectory();
 
-    /// <summary>Null, with the reason, where a word is unknown or a value is missing or no number.</summary>
+    /// <summary>Returns null and an error if the command line is invalid.</summary>
     public static FuzzOptions? Parse(string[] words, out string error)
     {
         FuzzOptions options = new();

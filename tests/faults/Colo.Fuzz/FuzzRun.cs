@@ -4,15 +4,15 @@ using Colo.Fuzz.Targets;
 namespace Colo.Fuzz;
 
 /// <summary>
-/// A bounded run: each execution's input follows from (seed, target, execution number) alone, so that any failure can be had again. A
-/// crash, a hang, an input that makes a target allocate without measure, or memory that keeps growing ends it.
+/// A time-limited run. Seed, target and execution number determine each input. A crash, a hang, excessive allocation or a growing heap
+/// fails the run.
 /// </summary>
 internal sealed class FuzzRun(FuzzOptions options, IReadOnlyList<string> targetNames)
 {
-    /// <summary>What one input may make us allocate: two payloads of 32 MiB, tables, and what the driver itself needs.</summary>
+    /// <summary>Allows for two payloads of 32 MiB, tables and the fuzzer itself.</summary>
     private const long MaxAllocatedPerInput = 256L << 20;
 
-    /// <summary>What may stay after many inputs: pools and buffers that warm up.</summary>
+    /// <summary>Allows for pools and buffers that warm up.</summary>
     private const long MaxHeapGrowth = 128L << 20;
 
     private const int HeapCheckEvery = 2_000;
@@ -22,8 +22,8 @@ internal sealed class FuzzRun(FuzzOptions options, IReadOnlyList<string> targetN
 
     public int Execute()
     {
-        // A fault on a thread of the code under test ends the process: say which input it was first.
-        AppDomain.CurrentDomain.UnhandledException += (_, e) => Report("crash on a thread of its own", e.ExceptionObject.ToString()!);
+        // An exception on another thread ends the process. Report the input first.
+        AppDomain.CurrentDomain.UnhandledException += (_, e) => Report("crash on a background thread", e.ExceptionObject.ToString()!);
         Console.WriteLine($"seed {options.Seed}");
         TimeSpan share = options.Duration / targetNames.Count;
         foreach (string name in targetNames)
@@ -89,8 +89,8 @@ internal sealed class FuzzRun(FuzzOptions options, IReadOnlyList<string> targetN
         {
             if (!run.Wait(options.HangAfter))
             {
-                // The target's threads are stuck with it: nothing here could be closed in order.
-                Report("hang", $"no end after {options.HangAfter}");
+                // The target's threads are stuck, so a clean shutdown is impossible.
+                Report("hang", $"still running after {options.HangAfter}");
                 Environment.Exit(FuzzOptions.ExitHang);
             }
         }

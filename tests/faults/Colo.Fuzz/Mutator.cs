@@ -4,13 +4,13 @@ using System.Text;
 
 namespace Colo.Fuzz;
 
-/// <summary>Makes the input of an execution: a seed with a few changes of the kinds that break parsers.</summary>
+/// <summary>Creates an input by applying a few mutations to a seed.</summary>
 internal sealed class Mutator(Corpus corpus, string target, ulong seed)
 {
     private const int MaxChanges = 8;
     private const int MaxInputBytes = 1 << 20;
 
-    /// <summary>Half of all changes go here: headers and first messages decide most.</summary>
+    /// <summary>Half of all mutations hit these first bytes, because headers matter most.</summary>
     private const int FrontBytes = 256;
 
     private static readonly ulong[] Interesting =
@@ -25,7 +25,7 @@ internal sealed class Mutator(Corpus corpus, string target, ulong seed)
         Random random = new(Mix(execution));
         byte[] input = (byte[])corpus.Seeds[random.Next(corpus.Seeds.Count)].Clone();
 
-        // The seeds themselves first: what fails on them needs no mutation.
+        // Run the unchanged seeds first.
         if (execution < corpus.Seeds.Count)
         {
             return (byte[])corpus.Seeds[(int)execution].Clone();
@@ -77,7 +77,7 @@ internal sealed class Mutator(Corpus corpus, string target, ulong seed)
         }
     }
 
-    /// <summary>Big-endian as NBD and qcow2 write them; aligned as often as not.</summary>
+    /// <summary>Writes big-endian, like NBD and qcow2. Half of the writes are aligned.</summary>
     private static void WriteNumber(byte[] input, int at, ulong value, Random random)
     {
         int width = 1 << random.Next(4);
@@ -109,7 +109,7 @@ internal sealed class Mutator(Corpus corpus, string target, ulong seed)
         return from[at..Math.Min(from.Length, at + 1 + random.Next(512))];
     }
 
-    /// <summary>The same number on every run and every machine (string hash codes are not).</summary>
+    /// <summary>Unlike a string's hash code, the result is the same in every process.</summary>
     private int Mix(long execution)
     {
         Span<byte> key = stackalloc byte[16 + 32];

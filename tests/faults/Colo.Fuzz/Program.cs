@@ -2,7 +2,6 @@ using Colo.Fuzz;
 using Colo.Fuzz.Seeds;
 using Colo.Fuzz.Targets;
 
-// The map: parse the words, then one of four things.
 FuzzOptions? options = FuzzOptions.Parse(args, out string error);
 if (options is null)
 {
@@ -19,7 +18,7 @@ if (options.MakeCorpus is { } folder)
 IReadOnlyList<string> names = options.Target == FuzzOptions.AllTargets ? FuzzTargets.Names : [options.Target];
 if (options.Afl)
 {
-    // Made by the first input: before it there is no map that instrumented code could note its steps in.
+    // Created with the first input, because instrumented code needs AFL's coverage map.
     IFuzzTarget? target = null;
     SharpFuzz.Fuzzer.OutOfProcess.Run(stream =>
     {

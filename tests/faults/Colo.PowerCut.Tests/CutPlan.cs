@@ -1,14 +1,6 @@
 namespace Colo.PowerCut.Tests;
 
-/// <summary>
-/// Which cuts are made of a recording: each flush point once where every one is asked for, and random ones besides: half of them at flush
-/// points, half anywhere. Counts the flush points, and those that were cut.
-/// </summary>
-/// <param name="run">The recording.</param>
-/// <param name="random">Of a printed seed.</param>
-/// <param name="randomCuts">How many random cuts.</param>
-/// <param name="everyFlushPoint">Each flush point first.</param>
-/// <param name="isWanted">Steps of others are no points here.</param>
+/// <summary>Chooses the cuts of a recording: optionally every flush point, then random ones. Half of those are at flush points.</summary>
 public sealed class CutPlan(RecordedRun run, Random random, int randomCuts, bool everyFlushPoint, Func<int, bool> isWanted)
 {
     private readonly HashSet<FlushPoint> covered = [];
@@ -18,7 +10,7 @@ public sealed class CutPlan(RecordedRun run, Random random, int randomCuts, bool
 
     public int Covered => covered.Count;
 
-    /// <summary>The kinds are the hardest ones: where a sync has ended, nothing but what it made durable; where it begins, anything.</summary>
+    /// <summary>Uses the harshest kinds: Torn at the start of a sync, NothingMore at its end.</summary>
     public IEnumerable<Cut> Cuts()
     {
         foreach (FlushPoint point in everyFlushPoint ? points : [])
@@ -32,7 +24,7 @@ public sealed class CutPlan(RecordedRun run, Random random, int randomCuts, bool
         }
     }
 
-    /// <summary>At it, or just before.</summary>
+    /// <summary>Cuts at or just before a random flush point.</summary>
     private Cut AtSomeFlush()
     {
         FlushPoint point = points[random.Next(points.Count)];
@@ -53,7 +45,7 @@ public sealed class CutPlan(RecordedRun run, Random random, int randomCuts, bool
         return new(SomeNode(), step, CutKind.Torn, random.Next());
     }
 
-    /// <summary>Of the node whose sync it is; of either where it is the record's.</summary>
+    /// <summary>Cuts the node that made the sync, or either node for a sync of the record.</summary>
     private Cut At(FlushPoint point, CutKind kind)
     {
         covered.Add(point);

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>The reader of the recording and the model of a disk with a cache, on recordings of a few lines.</summary>
+/// <summary>Tests the strace parser and the disk model on short recordings.</summary>
 public sealed class ModelTests
 {
     private const string Root = "/r/a";

@@ -5,16 +5,16 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>What these tests would say of an agent that forgot a sync: they must find it, else their silence means nothing.</summary>
+/// <summary>The power-cut checks must detect an agent that omits a sync.</summary>
 [Collection("one recording at a time")]
 public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) : IClassFixture<PlantedFaultsTests.Recording>
 {
-    private const int Patience = 60;
+    private const int MaxCuts = 60;
 
     [Fact]
     public async Task A_flush_that_does_not_reach_the_disk_is_found() =>
         (await FirstFaultAsync("a", CutKind.NothingMore, content: path => path.EndsWith("disk.raw", StringComparison.Ordinal)))
-            .ShouldContain("or later was due");
+            .ShouldContain("or later was expected");
 
     [Fact]
     public async Task A_state_file_whose_directory_is_never_synced_is_found() =>
@@ -32,9 +32,9 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
             .ShouldContain("has no valid state file header");
 
     [Fact]
-    public async Task A_map_of_what_differs_that_is_never_synced_is_found()
+    public async Task An_out_of_sync_bitmap_that_is_never_synced_is_found()
     {
-        // On a busy machine the primary may not end in order while it is recorded. Then its activity log has what the map lacks.
+        // On a busy machine the primary may fail to shut down cleanly. Its activity log then covers what the bitmap lacks.
         string? fault = null;
         for (int seed = 1; seed <= 3 && fault is null; seed++)
         {
@@ -44,7 +44,7 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
                 (path, change) => path.EndsWith("lineage.map", StringComparison.Ordinal) && change.Offset >= LineageMapFile.MapAt && run.TimeOf(change.Begin) >= run.Started,
                 _ => false);
             using Machine machine = new(run);
-            fault = await new PowerCutJudge(run, machine).PairFaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1), ResyncMode.Unspecified);
+            fault = await new RecoveryChecker(run, machine).PairFaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1), ResyncMode.Unspecified);
         }
 
         fault.ShouldNotBeNull().ShouldContain("mismatch");
@@ -54,20 +54,20 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
     {
         recording.Run.Take(recording.Run.Log);
         recording.Run.Files.ForgetSyncs((path, _) => content?.Invoke(path) == true, names ?? (_ => false));
-        PowerCutJudge judge = new(recording.Run, recording.Machine);
+        RecoveryChecker checker = new(recording.Run, recording.Machine);
         Random random = new(1);
-        foreach (Cut cut in new CutPlan(recording.Run, random, Patience * 2, everyFlushPoint: false, _ => true).Cuts().Where((_, i) => i % 2 == 0))
+        foreach (Cut cut in new CutPlan(recording.Run, random, MaxCuts * 2, everyFlushPoint: false, _ => true).Cuts().Where((_, i) => i % 2 == 0))
         {
-            if (await judge.FaultAsync(cut with { Node = node, Kind = kind }) is { } fault)
+            if (await checker.FaultAsync(cut with { Node = node, Kind = kind }) is { } fault)
             {
                 return fault;
             }
         }
 
-        throw new InvalidOperationException($"{Patience} cuts found nothing");
+        throw new InvalidOperationException($"{MaxCuts} cuts found nothing");
     }
 
-    /// <summary>One recording for all.</summary>
+    /// <summary>A recording that all tests of this class share.</summary>
     public sealed class Recording : IAsyncLifetime
     {
         private readonly TempDirectory directory = new(onTmpfs: true);

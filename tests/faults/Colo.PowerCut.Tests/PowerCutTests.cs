@@ -6,7 +6,7 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>Two agents work, every change of their files is recorded, and the power is cut wherever a flush is, and between.</summary>
+/// <summary>Records the file changes of two agents, and cuts the power at and between their flushes.</summary>
 [Collection("one recording at a time")]
 public sealed class PowerCutTests(ITestOutputHelper output)
 {
@@ -17,7 +17,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     private const int UsualPoints = 60;
     private const string PointsVariable = "COLO_POWERCUT_POINTS";
 
-    /// <summary>Not 0: each flush point of each recording is cut as well.</summary>
+    /// <summary>If not 0, every flush point is cut as well.</summary>
     private const string EveryVariable = "COLO_POWERCUT_EVERY";
     private const string SeedVariable = "COLO_POWERCUT_SEED";
 
@@ -37,21 +37,21 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         int overlays;
         using (Machine machine = new(run))
         {
-            PowerCutJudge judge = new(run, machine);
+            RecoveryChecker checker = new(run, machine);
             int point = 0;
             foreach (Cut cut in plan.Cuts())
             {
                 bool isFlushPoint = IsEveryFlushPointAsked && point < plan.FlushPoints;
                 bool isOfOverlays = !isFlushPoint && point % 8 == 7;
                 bool isOfBoth = !isFlushPoint && point % 16 == 6 && run.IsPair(cut.Step);
-                string where = $"seed {seed}, point {point} of {medium} {recoveryPoint}; what it was cut from is kept in {root}";
-                string? fault = isOfBoth ? await judge.PairFaultAsync(cut, ResyncMode.Full)
+                string where = $"seed {seed}, point {point} of {medium} {recoveryPoint}; the recording is kept in {root}";
+                string? fault = isOfBoth ? await checker.PairFaultAsync(cut, ResyncMode.Full)
                     : isOfOverlays ? null
-                    : await judge.FaultAsync(cut);
+                    : await checker.FaultAsync(cut);
                 fault.ShouldBeNull(where);
                 if (isFlushPoint || isOfOverlays)
                 {
-                    (await judge.OverlayFaultAsync(cut with { Kind = CutKind.ProcessDeath }, medium)).ShouldBeNull(where);
+                    (await checker.OverlayFaultAsync(cut with { Kind = CutKind.ProcessDeath }, medium)).ShouldBeNull(where);
                 }
 
                 string what = isOfBoth ? "of both nodes, brought in sync again" : isOfOverlays ? "of overlays only" : $"{cut.Kind}";
@@ -59,7 +59,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
                 point++;
             }
 
-            overlays = judge.OverlaysChecked;
+            overlays = checker.OverlaysChecked;
         }
 
         Directory.Delete(root, recursive: true);
@@ -84,14 +84,14 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         int made = 0;
         using (Machine machine = new(run))
         {
-            PowerCutJudge judge = new(run, machine);
+            RecoveryChecker checker = new(run, machine);
             foreach (Cut cut in plan.Cuts())
             {
-                (await judge.PairFaultAsync(cut, ResyncMode.Unspecified)).ShouldBeNull($"seed {seed}, point {made}; what it was cut from is kept in {root}");
+                (await checker.PairFaultAsync(cut, ResyncMode.Unspecified)).ShouldBeNull($"seed {seed}, point {made}; the recording is kept in {root}");
                 made++;
             }
 
-            resyncs = judge.Resyncs;
+            resyncs = checker.Resyncs;
         }
 
         Directory.Delete(root, recursive: true);

@@ -7,7 +7,7 @@ using Spectre.Console;
 
 namespace Colo.Benchmarks;
 
-/// <summary>The benchmark itself: which experiments, in which order, and where the figures go.</summary>
+/// <summary>Runs the experiments and writes the report.</summary>
 internal static class BenchCommand
 {
     private static readonly string[] Experiments = ["replicated", "unreplicated", "first-touch", "pause"];

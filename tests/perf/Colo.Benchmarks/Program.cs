@@ -2,7 +2,7 @@ using System.CommandLine;
 using Colo.Benchmarks;
 using Colo.Benchmarks.Stacks;
 
-RootCommand root = new("Measures our stack beside QEMU's block replication, qemu-nbd and nbdkit: the same fio jobs, turn by turn, in one run.")
+RootCommand root = new("Compares our speed with QEMU's block replication, qemu-nbd and nbdkit, using the same fio jobs.")
 {
     ServeCommand.Create(),
 };

@@ -10,25 +10,24 @@ using k8s.Models;
 
 namespace Colo.Scale;
 
-/// <param name="Volumes">How many.</param>
-/// <param name="Nodes">On how many nodes.</param>
-/// <param name="VictimPrimaries">Of these the node that will lose its power serves so many.</param>
-/// <param name="RestSeconds">How long the operator is watched while nothing happens.</param>
+/// <param name="Volumes">Number of volumes.</param>
+/// <param name="Nodes">Number of nodes.</param>
+/// <param name="VictimPrimaries">Number of primaries on the node that is killed.</param>
+/// <param name="RestSeconds">How long the idle operator is measured.</param>
 internal sealed record ScalePlan(int Volumes, int Nodes, int VictimPrimaries, int RestSeconds);
 
-/// <summary>What was measured; seconds and counts.</summary>
 internal sealed record ScaleResult(
     ScalePlan Plan, double ConvergenceSeconds, double ConvergenceApiCallsPerVolume, double ConvergenceCpuSeconds, double RestCpuPercent,
     long RestResidentBytes, double RestApiCallsPerSecond, int FailedOver, double FirstFailoverSeconds, double LastFailoverSeconds,
     double FailoverApiCallsPerVolume, long ResidentBytes);
 
-/// <summary>A real API server, a real operator process, simulated agents: fill, rest, lose a node.</summary>
+/// <summary>Creates the volumes, measures the idle operator, and kills a node. Only the agents are simulated.</summary>
 internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
 {
-    /// <summary>Far above what a healthy run needs; a run that hangs says where.</summary>
+    /// <summary>Only detects hangs.</summary>
     private static readonly TimeSpan Bound = TimeSpan.FromMinutes(15);
 
-    /// <summary>Seldom: a look at all volumes is work for the API server, of which the operator wants all that there is.</summary>
+    /// <summary>Poll rarely, because listing all volumes takes API server time from the operator.</summary>
     private static readonly TimeSpan Look = TimeSpan.FromSeconds(2);
 
     public async Task<ScaleResult> RunAsync()
@@ -75,7 +74,7 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
 
     private static string? Phase(JsonNode volume) => (string?)volume["status"]?["phase"];
 
-    /// <summary>The victim's share first: they name it as their primary; the others leave the choice to the operator.</summary>
+    /// <summary>The first volumes name the victim as their primary. The operator places the others.</summary>
     private async Task CreateVolumesAsync(IKubernetes client) =>
         await Parallel.ForEachAsync(Enumerable.Range(0, plan.Volumes), new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (i, token) =>
         {

@@ -3,7 +3,7 @@ using Grpc.Core;
 
 namespace Colo.Scale;
 
-/// <summary>The agents' gRPC service, of all nodes in one process: the port that a call came in by says which node is meant.</summary>
+/// <summary>The gRPC service of all simulated agents. The local port identifies the node.</summary>
 internal sealed class SimulatedAgentService(SimulatedFleet fleet) : Contracts.Agent.AgentBase
 {
     public override Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) => Task.FromResult(Node(context).Prepare(request));

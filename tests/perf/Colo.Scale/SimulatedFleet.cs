@@ -8,7 +8,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Scale;
 
-/// <summary>All simulated nodes: their listeners (one web host, a port a node), their Leases, renewed every second as agents do.</summary>
+/// <summary>All simulated nodes. Each has a port on one web host and a Lease that it renews every second.</summary>
 internal sealed class SimulatedFleet : IAsyncDisposable
 {
     public const string Namespace = "colo-system";
@@ -68,8 +68,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
 
     public void PeerDied(string node) => running.Add(Task.WhenAll(Nodes.Where(n => !n.IsDead).Select(n => n.LosePeerAsync(node))));
 
-    /// <summary>What a primary records of its secondary.</summary>
-    /// <returns>False: the term is over.</returns>
+    /// <summary>Records the secondary's state, as a primary does.</summary>
+    /// <returns>False if the term is over.</returns>
     public async Task<bool> RecordAsync(string @namespace, string name, string uid, long term, SecondaryState state)
     {
         VolumeRecordObject record = new(client, @namespace, name, uid);

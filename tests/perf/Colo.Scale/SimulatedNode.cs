@@ -6,8 +6,8 @@ using Grpc.Core;
 namespace Colo.Scale;
 
 /// <summary>
-/// What an agent is to a control plane: the calls, their order, the record's terms, heartbeats. It keeps no data; the record is read and
-/// written on the real API server, as real agents do. Cutting its power ends every call and every answer at once.
+/// An agent without disks. It handles calls, terms and heartbeats, and keeps the record on the real API server. Cutting its power aborts
+/// all calls.
 /// </summary>
 internal sealed class SimulatedNode(string name, string address, SimulatedFleet fleet)
 {
@@ -92,7 +92,7 @@ internal sealed class SimulatedNode(string name, string address, SimulatedFleet 
         return new PrepareReply { Status = Announce(request.Volume.Uid), Created = created };
     }
 
-    /// <summary>A primary's copy takes no time here; that the secondary is in sync is recorded first, as a real primary does.</summary>
+    /// <summary>The resync takes no time. Like a real primary, it first records that the secondary is in sync.</summary>
     public async Task<VolumeStatus> StartAsync(VolumeRef volume, string peer)
     {
         SimulatedReplica replica = Find(volume);
@@ -155,7 +155,7 @@ internal sealed class SimulatedNode(string name, string address, SimulatedFleet 
         Publish(new WatchEvent { RemovedUid = uid });
     }
 
-    /// <summary>The other end of some connections is gone: a primary records Stale before it goes on alone.</summary>
+    /// <summary>A primary records Stale before it continues degraded.</summary>
     public async Task LosePeerAsync(string peer)
     {
         List<SimulatedReplica> orphaned;

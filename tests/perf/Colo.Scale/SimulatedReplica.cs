@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Scale;
 
-/// <summary>One replica of a simulated node: the states that a control plane sees, without a disk. Under its node's lock.</summary>
+/// <summary>The state of a simulated replica. Guarded by its node's lock.</summary>
 internal sealed class SimulatedReplica(PrepareRequest prepared)
 {
     public string Uid => prepared.Volume.Uid;

@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace Colo.Testing;
 
-/// <summary>Waits for a condition, generously bounded; the bound is a hang detector, never an assertion on speed.</summary>
+/// <summary>Waits for a condition. The timeout only detects hangs and says nothing about speed.</summary>
 public static class Eventually
 {
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(60);
@@ -15,7 +15,7 @@ public static class Eventually
         {
             if (Stopwatch.GetElapsedTime(start) > Bound)
             {
-                throw new TimeoutException($"not within {Bound}: {what}");
+                throw new TimeoutException($"timed out after {Bound}: {what}");
             }
 
             await Task.Delay(Interval);

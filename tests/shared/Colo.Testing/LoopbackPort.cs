@@ -6,9 +6,8 @@ using System.Security.Cryptography;
 namespace Colo.Testing;
 
 /// <summary>
-/// A free TCP port below the ephemeral range, for servers that cannot say which one they chose: no outgoing connection of the machine takes
-/// it before the server listens, nor while it is stopped to be started again. Nor does an installation of coloctl local, which takes its own
-/// from where these end. Other tests that run at the same time do not get it, also while its server is stopped.
+/// Reserves a TCP port until this process exits, so that a server can restart on it. The range lies below the ephemeral ports and those of
+/// `coloctl local`. A lock file keeps other tests away.
 /// </summary>
 public static class LoopbackPort
 {

@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Testing;
 
-/// <summary>A disk in memory, byte-granular, that counts its requests and can be told to fail or to hold them.</summary>
+/// <summary>An in-memory disk that counts its requests and can fail or hold them.</summary>
 public class MemoryDisk(long lengthBytes) : IBlockDevice
 {
     private readonly byte[] content = new byte[lengthBytes];

@@ -34,7 +34,7 @@ public sealed class MemoryOverlay(long lengthBytes, int grainBytes = 4096) : IOv
     /// <summary>As <see cref="MemoryDisk.Gate"/>.</summary>
     public Func<string, long, Task>? Gate { get; set; }
 
-    /// <summary>What a later process finds: the same grains, under a new object.</summary>
+    /// <summary>Returns a new object with the same grains, as after a restart.</summary>
     public MemoryOverlay Reopen()
     {
         MemoryOverlay copy = new(lengthBytes, grainBytes);

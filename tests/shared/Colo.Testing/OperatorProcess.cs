@@ -28,14 +28,14 @@ public sealed class OperatorProcess : IAsyncDisposable
         return new(RunningTool.Start(program, [.. arguments, $"--metrics-listen=127.0.0.1:{port}"], clock?.Environment), port);
     }
 
-    /// <summary>SIGKILL.</summary>
+    /// <summary>Sends SIGKILL and waits for the exit.</summary>
     public async Task KillAsync()
     {
         process.Process.Kill();
         await process.Process.WaitForExitAsync();
     }
 
-    /// <summary>SIGTERM; waits for its end.</summary>
+    /// <summary>Sends SIGTERM and waits for the exit.</summary>
     public async Task TerminateAsync()
     {
         (await Tool.RunAsync("/bin/kill", "-TERM", process.Pid.ToString(System.Globalization.CultureInfo.InvariantCulture))).EnsureSuccess();

@@ -1,7 +1,7 @@
 namespace Colo.Testing;
 
-/// <summary>A wall clock that is wrong by so much, for one process (libfaketime). Its monotonic clock is right, as on any machine whose time was set wrongly.</summary>
-/// <param name="Offset">As faketime writes it: +2d, -3h.</param>
+/// <summary>Shifts the wall clock of one process with libfaketime. The monotonic clock stays correct.</summary>
+/// <param name="Offset">In faketime's syntax, such as +2d or -3h.</param>
 public sealed record SkewedClock(string Offset)
 {
     private static readonly string Library = Directory.EnumerateFiles("/usr/lib", "libfaketime.so.1", SearchOption.AllDirectories).FirstOrDefault()

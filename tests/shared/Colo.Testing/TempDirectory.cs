@@ -1,6 +1,6 @@
 namespace Colo.Testing;
 
-/// <summary>A directory of one test's own, gone at the end.</summary>
+/// <summary>A temporary directory that is deleted on disposal.</summary>
 public sealed class TempDirectory : IDisposable
 {
     /// <param name="onTmpfs">Under /dev/shm: for tests that write much and do not test the disk.</param>
@@ -22,7 +22,7 @@ public sealed class TempDirectory : IDisposable
         }
         catch (DirectoryNotFoundException)
         {
-            // A test that checks for removal has done it itself.
+            // The test has already deleted it.
         }
     }
 }

@@ -3,10 +3,10 @@ using System.Text;
 
 namespace Colo.Testing;
 
-/// <summary>What an external program said, and how it ended.</summary>
+/// <summary>The output and exit status of an external program.</summary>
 public sealed record ToolResult(string Command, int ExitCode, string Output, string Error)
 {
-    /// <summary>Returns the standard output; throws, with all that was said, where the program failed.</summary>
+    /// <summary>Returns the standard output, or throws with all output if the program failed.</summary>
     public string EnsureSuccess() =>
         ExitCode == 0 ? Output : throw new InvalidOperationException($"{Command}\nexit {ExitCode}\n{Output}\n{Error}");
 }
@@ -14,7 +14,7 @@ public sealed record ToolResult(string Command, int ExitCode, string Output, str
 /// <summary>Runs the real clients and servers that the tests talk to. Every run is bounded in time.</summary>
 public static class Tool
 {
-    /// <summary>Far above what any of them needs on a busy two-core machine; a hang ends the test with what was said so far.</summary>
+    /// <summary>Only detects hangs. It is far above what any tool needs on a busy machine.</summary>
     public static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(120);
 
     public static async Task<ToolResult> RunAsync(string file, IEnumerable<string> arguments, TimeSpan? timeout = null, string? input = null)
@@ -31,12 +31,12 @@ public static class Tool
 
     public static Task<ToolResult> RunAsync(string file, params string[] arguments) => RunAsync(file, (IEnumerable<string>)arguments);
 
-    /// <summary>A line for /bin/bash, for what is most readable as a pipeline.</summary>
+    /// <summary>Runs a bash script.</summary>
     public static Task<ToolResult> BashAsync(string script, TimeSpan? timeout = null) =>
         RunAsync("/bin/bash", ["-euo", "pipefail", "-c", script], timeout);
 }
 
-/// <summary>An external program that runs beside the test; disposing it kills it (it alone, by pid).</summary>
+/// <summary>An external program that runs in the background. Disposing it kills it and its children, and may be repeated.</summary>
 public sealed class RunningTool : IAsyncDisposable
 {
     private readonly StringBuilder output = new();
@@ -120,7 +120,6 @@ public sealed class RunningTool : IAsyncDisposable
         return new ToolResult(command, Process.ExitCode, Output, Error);
     }
 
-    /// <summary>May be called again: whoever ended it early need not tell its owner.</summary>
     public async ValueTask DisposeAsync()
     {
         if (disposed)

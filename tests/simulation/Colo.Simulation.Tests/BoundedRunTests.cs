@@ -67,7 +67,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData("--seed")]
     [InlineData("--seeds", "many")]
     [InlineData("--mutant", "nobody")]
-    public async Task A_wrong_word_is_refused_with_the_usage(params string[] words)
+    public async Task An_invalid_argument_prints_the_usage(params string[] words)
     {
         ToolResult result = await Simulator.RunAsync(words);
         result.ExitCode.ShouldBe(64);

@@ -29,7 +29,7 @@ internal static partial class Repository
         return System.Reflection.Assembly.LoadFrom(Path.Combine(AppContext.BaseDirectory, name + ".dll"));
     }
 
-    /// <summary>Lines of code with what is said in comments taken out, as (path and line number, text).</summary>
+    /// <summary>Returns the lines of code without comments, each with its path and line number.</summary>
     public static IEnumerable<(string Where, string Code)> CodeLines(string folder) =>
         from file in SourceFiles(folder)
         from line in File.ReadLines(file).Select((text, index) => (text, index))

@@ -9,15 +9,15 @@ using Colo.Testing.Kube;
 namespace Colo.Cluster.Lab;
 
 /// <summary>
-/// The cluster that eng/e2e.sh made: three nodes, an agent on each, two operators, all from the project's images and chart. Scenarios
-/// run one after the other; each asks for <see cref="HealthyAsync"/> first and mends what it broke.
+/// The cluster that eng/e2e.sh created: three nodes, three agents and two operators. Scenarios run one at a time. Each calls
+/// <see cref="HealthyAsync"/> first and repairs what it broke.
 /// </summary>
 public sealed class KubeCluster : IDisposable
 {
     private readonly TempDirectory cache = new();
     private readonly Kubectl kubectl;
 
-    public KubeCluster() => kubectl = new Kubectl(Site.Kubeconfig, cache.Path);
+    public KubeCluster() => kubectl = new Kubectl(ClusterSettings.Kubeconfig, cache.Path);
 
     internal Kubectl Kubectl => kubectl;
 
@@ -25,7 +25,7 @@ public sealed class KubeCluster : IDisposable
 
     internal Node NodeOf(string name) => Nodes.Single(node => node.Name == name);
 
-    /// <summary>All nodes are on, connected and Ready, all agents and operators are, and one operator leads.</summary>
+    /// <summary>Returns when all nodes, agents and operators are Ready and one operator leads.</summary>
     internal async Task HealthyAsync()
     {
         foreach (Node node in Nodes)
@@ -38,16 +38,16 @@ public sealed class KubeCluster : IDisposable
             await node.HealAsync();
         }
 
-        await Patience.UntilAsync("all nodes Ready", UnreadyNodesAsync);
-        await Patience.UntilAsync("all agents and operators Ready", UnreadyPodsAsync);
-        await Patience.UntilAsync("an operator leads", async () => await LeaderAsync() is null ? "none" : null);
+        await Poll.UntilAsync("all nodes Ready", UnreadyNodesAsync);
+        await Poll.UntilAsync("all agents and operators Ready", UnreadyPodsAsync);
+        await Poll.UntilAsync("an operator leads", async () => await LeaderAsync() is null ? "none" : null);
     }
 
     /// <summary>The node of the leading operator's pod; null while there is no leader that runs.</summary>
     internal async Task<Node?> LeaderAsync()
     {
         string? holder = null;
-        foreach (JsonNode? lease in (await kubectl.JsonAsync("-n", Site.Namespace, "get", "leases"))["items"]!.AsArray())
+        foreach (JsonNode? lease in (await kubectl.JsonAsync("-n", ClusterSettings.Namespace, "get", "leases"))["items"]!.AsArray())
         {
             if ((string?)lease!["metadata"]!["labels"]?["app.kubernetes.io/component"] != "agent")
             {
@@ -58,14 +58,14 @@ public sealed class KubeCluster : IDisposable
         return (await PodsAsync("operator")).FirstOrDefault(pod => holder?.Split('@')[0] == pod.Name && pod.IsReady) is { } leader ? NodeOf(leader.Node) : null;
     }
 
-    internal Task StopApiServerAsync() => Site.ScriptAsync("control.sh", "stop", "kube-apiserver");
+    internal Task StopApiServerAsync() => ClusterSettings.ScriptAsync("control.sh", "stop", "kube-apiserver");
 
-    internal Task StartApiServerAsync() => Site.ScriptAsync("control.sh", "start", "kube-apiserver");
+    internal Task StartApiServerAsync() => ClusterSettings.ScriptAsync("control.sh", "start", "kube-apiserver");
 
     /// <param name="component">agent or operator.</param>
     internal async Task<IReadOnlyList<Pod>> PodsAsync(string component)
     {
-        JsonNode found = await kubectl.JsonAsync("-n", Site.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}");
+        JsonNode found = await kubectl.JsonAsync("-n", ClusterSettings.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}");
         return [.. found["items"]!.AsArray().Select(Pod.Parse!)];
     }
 
@@ -92,7 +92,6 @@ public sealed class KubeCluster : IDisposable
     }
 }
 
-/// <summary>One pod, as far as scenarios look at it.</summary>
 internal sealed record Pod(string Name, string Node, bool IsReady, DateTimeOffset Created)
 {
     public static Pod Parse(JsonNode pod) => new(

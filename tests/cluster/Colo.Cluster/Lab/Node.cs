@@ -3,44 +3,40 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
 
-/// <summary>One machine of the cluster, and what may befall it; each call returns when it has happened.</summary>
+/// <summary>One machine of the cluster. Each fault has taken effect when its call returns.</summary>
 internal sealed record Node(string Name)
 {
-    private string PidFile => Path.Combine(Site.State, "pids", Name);
+    private string PidFile => Path.Combine(ClusterSettings.State, "pids", Name);
 
-    /// <summary>As tests/cluster/lib.sh gives it.</summary>
+    /// <summary>Must match tests/cluster/lib.sh.</summary>
     public string Address => "10.88.0.1" + Name["node".Length..];
 
     public bool IsRunning => File.Exists(PidFile);
 
-    /// <summary>Loses its power: nothing is closed or flushed in order, its links fall silent.</summary>
-    public Task KillAsync() => Site.ScriptAsync("node.sh", "kill", Name);
+    /// <summary>Cuts the power. Nothing is flushed, and no connection is closed.</summary>
+    public Task KillAsync() => ClusterSettings.ScriptAsync("node.sh", "kill", Name);
 
-    /// <summary>From the same disk.</summary>
-    public Task BootAsync() => Site.ScriptAsync("node.sh", "boot", Name);
+    public Task BootAsync() => ClusterSettings.ScriptAsync("node.sh", "boot", Name);
 
-    /// <summary>Its network cable is pulled; its processes go on.</summary>
-    public Task CutAsync() => Site.ScriptAsync("node.sh", "cut", Name);
+    /// <summary>Disconnects the network. The processes keep running.</summary>
+    public Task CutAsync() => ClusterSettings.ScriptAsync("node.sh", "cut", Name);
 
-    /// <summary>Undoes <see cref="CutAsync"/>.</summary>
-    public Task HealAsync() => Site.ScriptAsync("node.sh", "heal", Name);
+    public Task HealAsync() => ClusterSettings.ScriptAsync("node.sh", "heal", Name);
 
-    /// <summary>Drops every packet between this node and that one, both ways; both reach everybody else.</summary>
+    /// <summary>Drops all packets between the two nodes, in both directions.</summary>
     public Task CutFromAsync(Node other) => FilterAsync("-A", other);
 
     public Task HealFromAsync(Node other) => FilterAsync("-D", other);
 
-    /// <summary>Sends a signal to the node's processes whose command line holds the word.</summary>
-    /// <exception cref="InvalidOperationException">there is no such process.</exception>
+    /// <summary>Signals the node's processes whose command line contains the word. Fails if there are none.</summary>
     public async Task SignalAsync(string signal, string word)
     {
-        string[] pids = (await Site.ScriptAsync("node.sh", "pids", Name, word)).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        string[] pids = (await ClusterSettings.ScriptAsync("node.sh", "pids", Name, word)).Split('\n', StringSplitOptions.RemoveEmptyEntries);
         pids.ShouldNotBeEmpty($"{Name} runs no {word}");
         (await Tool.RunAsync("/bin/kill", [$"-{signal}", .. pids])).EnsureSuccess();
     }
 
-    /// <summary>A file of the node, as this program opens it. Another path after each boot.</summary>
-    /// <exception cref="FileNotFoundException">the node is off.</exception>
+    /// <summary>Maps a path on the node to a path on this machine. It changes with each boot. Throws if the node is off.</summary>
     public string PathOf(string path)
     {
         int pid = int.Parse(File.ReadAllText(PidFile).Split(' ')[0], CultureInfo.InvariantCulture);
@@ -48,13 +44,13 @@ internal sealed record Node(string Name)
     }
 
     /// <summary>A file on the node's disk, whether it is on or not.</summary>
-    public string OnDisk(string path) => Path.Combine(Site.State, "nodes", Name, "disk") + path;
+    public string OnDisk(string path) => Path.Combine(ClusterSettings.State, "nodes", Name, "disk") + path;
 
     private async Task FilterAsync(string verb, Node other)
     {
         foreach (string[] direction in new[] { new[] { "INPUT", "-s" }, ["OUTPUT", "-d"] })
         {
-            await Site.ScriptAsync("node.sh", "sh", Name, "iptables", "-w", verb, direction[0], direction[1], other.Address, "-j", "DROP");
+            await ClusterSettings.ScriptAsync("node.sh", "sh", Name, "iptables", "-w", verb, direction[0], direction[1], other.Address, "-j", "DROP");
         }
     }
 }

@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
 
-/// <summary>The operators' processes, found beforehand: the moment at which they are to die is short.</summary>
+/// <summary>The operators' processes. They are looked up in advance, so that the kill hits a short time window.</summary>
 internal sealed class OperatorProcesses
 {
     private readonly string[] pids;
@@ -14,7 +14,7 @@ internal sealed class OperatorProcesses
         List<string> pids = [];
         foreach (Node node in nodes)
         {
-            pids.AddRange((await Site.ScriptAsync("node.sh", "pids", node.Name, "colo-operator.dll")).Split('\n', StringSplitOptions.RemoveEmptyEntries));
+            pids.AddRange((await ClusterSettings.ScriptAsync("node.sh", "pids", node.Name, "colo-operator.dll")).Split('\n', StringSplitOptions.RemoveEmptyEntries));
         }
 
         pids.ShouldNotBeEmpty("no operator runs");

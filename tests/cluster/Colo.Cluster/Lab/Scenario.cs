@@ -3,15 +3,13 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
 
-/// <summary>
-/// What all scenarios share: a healthy cluster before; afterwards, where one failed, what the cluster looks like, and then no volume left.
-/// </summary>
+/// <summary>Starts each scenario on a healthy cluster, collects diagnostics if it fails, and deletes its volumes.</summary>
 public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
 {
     private readonly List<Volume> volumes = [];
 
-    /// <summary>A disk that changes its owner may be silent for that long: what the project promises with its defaults.</summary>
-    protected static readonly TimeSpan Promise = TimeSpan.FromSeconds(5);
+    /// <summary>The longest pause of writes that the project promises for a failover with default settings.</summary>
+    protected static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(5);
 
     protected KubeCluster Cluster => cluster;
 
@@ -21,10 +19,10 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
     {
         if (TestContext.Current.TestState?.Result == TestResult.Failed)
         {
-            await Evidence.CollectAsync();
+            await FailureDump.CollectAsync();
         }
 
-        // First the nodes: a volume is deleted by the agents.
+        // Repair the nodes first, because deleting a volume needs its agents.
         await cluster.HealthyAsync();
         foreach (Volume volume in volumes)
         {
@@ -34,7 +32,7 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         GC.SuppressFinalize(this);
     }
 
-    /// <summary>A protected volume whose primary is on a node without the leading operator, unless that is asked for.</summary>
+    /// <summary>Creates a protected volume. Its primary shares a node with the leading operator only if requested.</summary>
     internal async Task<Volume> VolumeAsync(bool withLeader = false)
     {
         Node leader = await cluster.LeaderAsync() ?? throw new InvalidOperationException("no operator leads");
@@ -45,33 +43,30 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         return volume;
     }
 
-    /// <summary>
-    /// Something befalls the primary while its guest writes; the guest of the secondary's node must get answers, and the first one's
-    /// must get none from then on.
-    /// </summary>
-    /// <returns>From the last answer of the old primary to the first of the new one.</returns>
+    /// <summary>Injects a fault under load. The secondary's node must take over, and the old primary must stop acknowledging.</summary>
+    /// <returns>The time from the old primary's last acknowledgement to the new primary's first.</returns>
     internal static async Task<TimeSpan> TakeoverAsync(GuestWriter old, GuestWriter successor, Func<Task> fault)
     {
         await old.WaitForWritesAsync(500);
         await fault();
         await successor.WaitForWritesAsync(500);
-        return OneAfterTheOther(old, successor);
+        return AssertNoOverlap(old, successor);
     }
 
-    /// <summary>In no case two primaries acknowledge.</summary>
-    internal static TimeSpan OneAfterTheOther(GuestWriter old, GuestWriter successor)
+    /// <summary>Asserts that the two primaries never acknowledged at the same time, and returns the gap.</summary>
+    internal static TimeSpan AssertNoOverlap(GuestWriter old, GuestWriter successor)
     {
         old.LastAck!.Value.ShouldBeLessThan(successor.FirstAck!.Value, "two primaries acknowledged");
         return Stopwatch.GetElapsedTime(old.LastAck.Value, successor.FirstAck.Value);
     }
 }
 
-/// <summary>What there is to see of a scenario that failed, taken before anything is mended.</summary>
-internal static class Evidence
+/// <summary>Saves the cluster's state after a failed scenario, before anything is repaired.</summary>
+internal static class FailureDump
 {
     public static async Task CollectAsync()
     {
-        string folder = Path.Combine(Site.Results, "failed", Notes.Scenario);
+        string folder = Path.Combine(ClusterSettings.Results, "failed", Measurements.Scenario);
         Directory.CreateDirectory(folder);
         string kubectl = await Colo.Testing.Kube.KubePrograms.PathOfAsync("kubectl");
         foreach ((string name, string[] arguments) in new (string, string[])[]
@@ -80,15 +75,15 @@ internal static class Evidence
             ("events.txt", ["get", "events", "-A", "--sort-by=.metadata.creationTimestamp"]),
             ("pods.txt", ["get", "pods", "-A", "-o", "wide"]),
             ("nodes.txt", ["describe", "nodes"]),
-            ("leases.yaml", ["-n", Site.Namespace, "get", "leases", "-o", "yaml"]),
+            ("leases.yaml", ["-n", ClusterSettings.Namespace, "get", "leases", "-o", "yaml"]),
         })
         {
-            ToolResult said = await Tool.RunAsync(kubectl, ["--kubeconfig", Site.Kubeconfig, "--request-timeout=10s", .. arguments]);
+            ToolResult said = await Tool.RunAsync(kubectl, ["--kubeconfig", ClusterSettings.Kubeconfig, "--request-timeout=10s", .. arguments]);
             await File.WriteAllTextAsync(Path.Combine(folder, name), said.Output + said.Error);
         }
 
-        // Of all containers that ever ran: the nodes' disks keep them.
+        // The nodes' disks also keep the logs of containers that have exited.
         await Tool.BashAsync(
-            $"cd {Site.State}/nodes && for node in *; do mkdir -p {folder}/$node && cp -rL $node/disk/var/log/pods/. {folder}/$node/; done");
+            $"cd {ClusterSettings.State}/nodes && for node in *; do mkdir -p {folder}/$node && cp -rL $node/disk/var/log/pods/. {folder}/$node/; done");
     }
 }

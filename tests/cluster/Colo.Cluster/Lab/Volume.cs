@@ -4,15 +4,12 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
 
-/// <summary>
-/// One ReplicatedVolume of a scenario's own, made and driven by kubectl as a person would, with a journal of all that was written to it.
-/// Disposing it deletes the object and waits until it is gone.
-/// </summary>
+/// <summary>A scenario's ReplicatedVolume, driven with kubectl, and the journal of its writes. Disposing it deletes the volume.</summary>
 internal sealed class Volume : IAsyncDisposable
 {
     private const int SizeMebibytes = 64;
 
-    /// <summary>Half of the disk: the rest stays as it is, so that a misplaced write is seen by the comparison of both replicas.</summary>
+    /// <summary>Half of the disk stays unwritten, so that comparing the replicas reveals a misplaced write.</summary>
     private const int JournalSlots = (SizeMebibytes << 20) / 2 / WriteJournal.DefaultSlotBytes;
 
     /// <summary>A few thousand requests a second, because the same machine runs the whole cluster.</summary>
@@ -23,7 +20,7 @@ internal sealed class Volume : IAsyncDisposable
         MaxSlotsPerWrite = 4,
         ReadBackRate = 1.0 / 16,
         ThinkTime = TimeSpan.FromMilliseconds(1),
-        WaitTimeout = Patience.Step,
+        WaitTimeout = Poll.StepTimeout,
     };
 
     private readonly KubeCluster cluster;
@@ -37,7 +34,7 @@ internal sealed class Volume : IAsyncDisposable
 
     public string Name { get; }
 
-    /// <summary>As it was placed at first; what is the case now is in the status.</summary>
+    /// <summary>The initial primary. The status names the current one.</summary>
     public Node Primary { get; }
 
     public Node Secondary { get; }
@@ -46,10 +43,10 @@ internal sealed class Volume : IAsyncDisposable
 
     public WriteJournal Journal { get; } = new(JournalSlots, (ulong)Random.Shared.NextInt64());
 
-    /// <summary>Applies a manifest that has nothing but what must be said.</summary>
+    /// <summary>Applies a minimal manifest.</summary>
     public static async Task<Volume> ApplyAsync(KubeCluster cluster, Node primary, Node secondary)
     {
-        string name = Notes.Scenario.ToLowerInvariant().Replace('_', '-');
+        string name = Measurements.Scenario.ToLowerInvariant().Replace('_', '-');
         name = name[..Math.Min(name.Length, 40)].Trim('-');
         Volume volume = new(cluster, name, primary.Name, secondary.Name);
         await cluster.Kubectl.ApplyAsync(
@@ -69,14 +66,14 @@ internal sealed class Volume : IAsyncDisposable
     public async Task WaitProtectedAsync() =>
         (await Tool.RunAsync(
             await Colo.Testing.Kube.KubePrograms.PathOfAsync("kubectl"),
-            ["--kubeconfig", Site.Kubeconfig, "wait", "--for=condition=Protected", "--timeout=90s", $"rvol/{Name}"])).EnsureSuccess();
+            ["--kubeconfig", ClusterSettings.Kubeconfig, "wait", "--for=condition=Protected", "--timeout=90s", $"rvol/{Name}"])).EnsureSuccess();
 
     public Task<JsonNode> ObjectAsync() => cluster.Kubectl.JsonAsync("get", "rvol", Name);
 
-    /// <summary>A field of the status as text: "currentPrimary", "phase"; empty where there is none.</summary>
+    /// <summary>Returns a status field as text, or an empty string if it is missing.</summary>
     public async Task<string> StatusAsync(string field) => (await ObjectAsync())["status"]?[field]?.ToString() ?? "";
 
-    public Task WaitStatusAsync(string field, string value, TimeSpan? within = null) => Patience.UntilAsync(
+    public Task WaitStatusAsync(string field, string value, TimeSpan? within = null) => Poll.UntilAsync(
         $"{Name}: {field} = {value}",
         async () => await StatusAsync(field) is var now && now == value ? null : now,
         within);
@@ -84,50 +81,46 @@ internal sealed class Volume : IAsyncDisposable
     public Task AnnotateAsync(string annotation, string value) =>
         cluster.Kubectl.OutputAsync("annotate", "--overwrite", "rvol", Name, $"colo.dev/{annotation}={value}");
 
-    /// <summary>A guest of this volume on a node; it has its disk as long as the node serves it.</summary>
+    /// <summary>Starts a guest that writes whenever this node serves the volume.</summary>
     public GuestWriter WriterOn(Node node) => GuestWriter.Start(() => Task.FromResult<NbdEndpoint?>(EndpointOn(node)), Load, Journal);
 
-    /// <summary>The guest's unix socket on a node.</summary>
-    /// <exception cref="IOException">the node is off.</exception>
+    /// <summary>The guest's unix socket on a node. Throws IOException if the node is off.</summary>
     public NbdEndpoint EndpointOn(Node node) => NbdEndpoint.Unix(SocketOn(node), Uid);
 
     public string SocketOn(Node node) => node.PathOf($"/run/colo/sockets/{Uid}.sock");
 
     /// <summary>
-    /// The end of each scenario, with no writer at work: the volume is protected again, its primary holds every acknowledged write, and
-    /// after a checkpoint both disks are the same bytes.
+    /// Checks that the volume is Protected, the primary has every acknowledged write, and both disks are equal. Stop all writers first.
     /// </summary>
-    public async Task ProveAsync()
+    public async Task VerifyAsync()
     {
         await WaitProtectedAsync();
         Node primary = cluster.NodeOf(await StatusAsync("currentPrimary"));
         await using (NbdClientDevice disk = await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = EndpointOn(primary) }))
         {
             int found = (await Journal.VerifyAsync(disk)).EnsureSuccess();
-            Notes.Add($"{found} acknowledged blocks found right on {primary.Name}");
+            Measurements.Add($"{found} acknowledged blocks verified on {primary.Name}");
         }
 
         await AnnotateAsync("checkpoint", Guid.NewGuid().ToString("N"));
-        await Patience.UntilAsync($"{Name}: both disks are the same", async () =>
+        await Poll.UntilAsync($"{Name}: both disks are the same", async () =>
         {
             string[] files = [.. await Task.WhenAll(new[] { Primary, Secondary }.Select(HashAsync))];
             return files[0] == files[1] ? null : string.Join(" / ", files);
         });
     }
 
-    /// <summary>Asks for the deletion and waits until the object is gone.</summary>
     public async Task DeleteAsync(TimeSpan? within = null)
     {
         isDeleted = true;
         await cluster.Kubectl.OutputAsync("delete", "--wait=false", "--ignore-not-found", "rvol", Name);
-        await Patience.UntilAsync(
+        await Poll.UntilAsync(
             $"{Name} is deleted",
             async () => (await cluster.Kubectl.RunAsync("get", "rvol", Name, "-o", "jsonpath={.metadata.finalizers}")) is { ExitCode: 0 } there
                 ? there.Output : null,
             within);
     }
 
-    /// <summary>What a node keeps of this volume.</summary>
     public bool HasFilesOn(Node node) => Directory.Exists(node.OnDisk($"/var/lib/colo/default/{Uid}"));
 
     public async ValueTask DisposeAsync()

@@ -5,10 +5,10 @@ using Colo.Testing.Kube;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>Those who decide are away. Guests notice only where a decision is needed, and then they wait.</summary>
+/// <summary>The control plane is down. Guests notice it only if a decision is needed, and then they wait.</summary>
 public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
 {
-    /// <summary>The silence has been noticed, and the time that it must last is nearly over.</summary>
+    /// <summary>Kills the operators just before the heartbeat timeout expires.</summary>
     [Fact]
     public async Task Operators_killed_in_the_middle_of_a_failover() =>
         await KillOperatorsAsync(_ => Task.Delay(TimeSpan.FromMilliseconds(Random.Shared.Next(2200, 2800))));
@@ -26,7 +26,7 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         await using RunningTool watch = RunningTool.Start(
             await KubePrograms.PathOfAsync("kubectl"),
-            ["--kubeconfig", Site.Kubeconfig, "get", "rvol", volume.Name, "-w", "-o", "jsonpath={.status.term} {.status.phase}{'\\n'}"]);
+            ["--kubeconfig", ClusterSettings.Kubeconfig, "get", "rvol", volume.Name, "-w", "-o", "jsonpath={.status.term} {.status.phase}{'\\n'}"]);
         await Eventually.TrueAsync(() => watch.Output.Contains("1 Protected", StringComparison.Ordinal), "the watch has begun");
         OperatorProcesses operators = await OperatorProcesses.FindAsync(Cluster.Nodes.Where(node => node != volume.Primary));
 
@@ -38,15 +38,15 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
             await operators.KillAsync();
             killed = Stopwatch.GetTimestamp();
         });
-        Notes.Add("operators killed after", Stopwatch.GetElapsedTime(old.LastAck!.Value, killed));
-        Notes.Add("kill of the node to first answer on the other node", silent);
+        Measurements.Add("operators killed after", Stopwatch.GetElapsedTime(old.LastAck!.Value, killed));
+        Measurements.Add("kill of the node to first answer on the other node", silent);
 
         await volume.Primary.BootAsync();
         await volume.WaitStatusAsync("currentSecondary", volume.Primary.Name);
         await volume.WaitProtectedAsync();
         await successor.DisposeAsync();
         await old.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
     [Fact]
@@ -61,7 +61,7 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
         try
         {
             await Task.Delay(TimeSpan.FromSeconds(12));
-            Notes.Add("longest silence without an API server", guest.LongestGap);
+            Measurements.Add("longest silence without an API server", guest.LongestGap);
             guest.LongestGap.ShouldBeLessThan(TimeSpan.FromSeconds(2), "I/O goes on without an API server");
 
             await volume.Secondary.KillAsync();
@@ -74,22 +74,22 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
 
         long start = Stopwatch.GetTimestamp();
         await guest.WaitForWritesAsync(500);
-        Notes.Add("API server back to writes going on", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("API server restart to resumed writes", Stopwatch.GetElapsedTime(start));
 
         await volume.Secondary.BootAsync();
         await volume.WaitProtectedAsync();
         (await volume.StatusAsync("currentPrimary")).ShouldBe(volume.Primary.Name);
         await guest.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
-    /// <summary>Without the arbiter nobody may note that the secondary misses writes, so none is acknowledged.</summary>
+    /// <summary>Without the arbiter the primary cannot mark the secondary as stale, so it must not acknowledge writes.</summary>
     private static async Task WritesHoldAsync(GuestWriter guest)
     {
-        // Past the peer's timeout, within which a write may still be waiting for the secondary.
+        // Wait out the peer timeout, during which a write may still be waiting for the secondary.
         await Task.Delay(TimeSpan.FromSeconds(5));
         long before = guest.Acknowledged;
         await Task.Delay(TimeSpan.FromSeconds(8));
-        guest.Acknowledged.ShouldBe(before, "a write was acknowledged that only one node has, and nobody knows");
+        guest.Acknowledged.ShouldBe(before, "a write was acknowledged before the secondary was recorded as stale");
     }
 }

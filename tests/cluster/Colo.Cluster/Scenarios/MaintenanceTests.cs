@@ -6,7 +6,7 @@ using Colo.Testing.Qemu;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>What people do on purpose, under load: nothing is lost, and nobody has to wait for long.</summary>
+/// <summary>Planned maintenance under load loses no write and causes only short pauses.</summary>
 public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 {
     private static readonly TimeSpan RolloutTimeout = TimeSpan.FromMinutes(4);
@@ -24,17 +24,17 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
             {
                 await Cluster.Kubectl.OutputAsync(
                     "drain", volume.Primary.Name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=80s");
-                Notes.Add("drain took", Stopwatch.GetElapsedTime(start));
+                Measurements.Add("drain took", Stopwatch.GetElapsedTime(start));
             });
-            Notes.Add("switchover: silent for", silent);
-            silent.ShouldBeLessThan(Promise);
+            Measurements.Add("switchover: silent for", silent);
+            silent.ShouldBeLessThan(MaxPause);
 
             await volume.WaitProtectedAsync();
             successor.ResetGap();
             await volume.Primary.KillAsync();
             await volume.WaitStatusAsync("secondaryState", "Stale");
             await successor.WaitForWritesAsync(500);
-            Notes.Add("drained node switched off: writes held for", successor.LongestGap);
+            Measurements.Add("drained node switched off: writes held for", successor.LongestGap);
             await volume.Primary.BootAsync();
         }
         finally
@@ -45,14 +45,14 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         await volume.WaitProtectedAsync();
         await old.DisposeAsync();
         await successor.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
     [Fact]
     public async Task Agents_restarted_under_load()
     {
         Volume volume = await VolumeAsync();
-        await RollAsync(volume, () => Cluster.Kubectl.OutputAsync("-n", Site.Namespace, "rollout", "restart", "daemonset", AgentSet));
+        await RollAsync(volume, () => Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "rollout", "restart", "daemonset", AgentSet));
     }
 
     [Fact]
@@ -72,7 +72,7 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         long start = Stopwatch.GetTimestamp();
         await HelmUpgradeAsync("e2e-next");
         await RolledOutAsync();
-        Notes.Add("upgrade took", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("upgrade took", Stopwatch.GetElapsedTime(start));
         await guest.WaitForAsync($"verified {Files} files");
         await guest.WaitForPowerOffAsync();
 
@@ -82,7 +82,7 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         (await Tool.RunAsync("/sbin/e2fsck", "-fn", copy)).EnsureSuccess();
     }
 
-    private static string AgentSet => $"{Site.Release}-agent";
+    private static string AgentSet => $"{ClusterSettings.Release}-agent";
 
     private async Task RollAsync(Volume volume, Func<Task> roll)
     {
@@ -92,24 +92,24 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         long start = Stopwatch.GetTimestamp();
         await roll();
         await RolledOutAsync();
-        Notes.Add("rollout took", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("rollout took", Stopwatch.GetElapsedTime(start));
         await guest.WaitForWritesAsync(500);
-        Notes.Add("longest silence", guest.LongestGap);
+        Measurements.Add("longest silence", guest.LongestGap);
 
         (await volume.StatusAsync("term")).ShouldBe("1", "a restart is no reason for a failover");
         await volume.WaitProtectedAsync();
         await guest.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
     private async Task RolledOutAsync() => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("kubectl"),
-        ["--kubeconfig", Site.Kubeconfig, "-n", Site.Namespace, "rollout", "status", "daemonset", AgentSet, "--timeout=200s"],
+        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "rollout", "status", "daemonset", AgentSet, "--timeout=200s"],
         RolloutTimeout)).EnsureSuccess();
 
     private static async Task HelmUpgradeAsync(string tag) => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("helm"),
-        ["--kubeconfig", Site.Kubeconfig, "-n", Site.Namespace, "upgrade", Site.Release, Site.Chart, "--reuse-values",
+        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values",
             "--disable-openapi-validation", "--server-side=false", "--set", $"image.tag={tag}"]))
         .EnsureSuccess();
 }

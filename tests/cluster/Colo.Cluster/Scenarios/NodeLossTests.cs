@@ -14,7 +14,7 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Primary_killed()
     {
         TimeSpan silent = await KillPrimaryAsync(await VolumeAsync());
-        silent.ShouldBeLessThan(Promise);
+        silent.ShouldBeLessThan(MaxPause);
     }
 
     [Fact]
@@ -35,13 +35,13 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await volume.Secondary.KillAsync();
         await volume.WaitStatusAsync("secondaryState", "Stale");
         await guest.WaitForWritesAsync(1000);
-        Notes.Add("writes held for", guest.LongestGap);
-        guest.LongestGap.ShouldBeLessThan(Promise);
+        Measurements.Add("writes held for", guest.LongestGap);
+        guest.LongestGap.ShouldBeLessThan(MaxPause);
 
         await volume.Secondary.BootAsync();
         await volume.WaitProtectedAsync();
         await guest.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
     private static async Task<TimeSpan> KillPrimaryAsync(Volume volume)
@@ -49,16 +49,16 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await using GuestWriter old = volume.WriterOn(volume.Primary);
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         TimeSpan silent = await TakeoverAsync(old, successor, volume.Primary.KillAsync);
-        Notes.Add("kill to first answer on the other node", silent);
+        Measurements.Add("kill to first answer on the other node", silent);
 
         long start = Stopwatch.GetTimestamp();
         await volume.Primary.BootAsync();
         await volume.WaitStatusAsync("currentSecondary", volume.Primary.Name);
         await volume.WaitProtectedAsync();
-        Notes.Add("boot to Protected", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("boot to Protected", Stopwatch.GetElapsedTime(start));
         await successor.DisposeAsync();
         await old.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
         return silent;
     }
 }

@@ -3,10 +3,10 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>Links break or processes hang while everything lives: nobody may take a silent primary for a dead one and be wrong.</summary>
+/// <summary>Links break or processes hang. A primary that is unreachable but alive must not cause a split brain.</summary>
 public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
 {
-    /// <summary>Past every timeout of ours: heartbeats, peers, Leases.</summary>
+    /// <summary>Longer than the heartbeat, peer and Lease timeouts.</summary>
     private static readonly TimeSpan Long = TimeSpan.FromSeconds(15);
 
     [Fact]
@@ -15,12 +15,12 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
         Volume volume = await VolumeAsync();
         await using GuestWriter old = volume.WriterOn(volume.Primary);
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
-        Notes.Add("cut to first answer on the other node", await TakeoverAsync(old, successor, volume.Primary.CutAsync));
+        Measurements.Add("cut to first answer on the other node", await TakeoverAsync(old, successor, volume.Primary.CutAsync));
 
-        // It lives, and it must go on saying nothing.
+        // The old primary is still running and must not acknowledge anything.
         await Task.Delay(Long);
         await volume.Primary.HealAsync();
-        await BackInOrderAsync(volume, old, successor);
+        await VerifyRecoveryAsync(volume, old, successor);
     }
 
     [Fact]
@@ -30,11 +30,11 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
         await using GuestWriter old = volume.WriterOn(volume.Primary);
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         TimeSpan silent = await TakeoverAsync(old, successor, () => volume.Primary.SignalAsync("STOP", "colo-agent.dll"));
-        Notes.Add("freeze to first answer on the other node", silent);
+        Measurements.Add("freeze to first answer on the other node", silent);
 
         await Task.Delay(Long);
         await volume.Primary.SignalAsync("CONT", "colo-agent.dll");
-        await BackInOrderAsync(volume, old, successor);
+        await VerifyRecoveryAsync(volume, old, successor);
     }
 
     [Fact]
@@ -48,13 +48,13 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
         await volume.Secondary.SignalAsync("STOP", "colo-agent.dll");
         await volume.WaitStatusAsync("secondaryState", "Stale");
         await guest.WaitForWritesAsync(1000);
-        Notes.Add("writes held for", guest.LongestGap);
+        Measurements.Add("writes held for", guest.LongestGap);
         await volume.Secondary.SignalAsync("CONT", "colo-agent.dll");
 
         await volume.WaitProtectedAsync();
         (await volume.StatusAsync("currentPrimary")).ShouldBe(volume.Primary.Name);
         await guest.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
     [Fact]
@@ -69,24 +69,24 @@ public sealed class PartitionTests(KubeCluster cluster) : Scenario(cluster)
         await volume.Primary.CutFromAsync(volume.Secondary);
         await volume.WaitStatusAsync("secondaryState", "Stale");
         await guest.WaitForWritesAsync(1000);
-        Notes.Add("writes held for", guest.LongestGap);
+        Measurements.Add("writes held for", guest.LongestGap);
         await volume.Primary.HealFromAsync(volume.Secondary);
 
         await volume.WaitProtectedAsync();
-        other.FirstAck.ShouldBeNull("the secondary served, although its primary lived");
+        other.FirstAck.ShouldBeNull("the secondary served, although its primary was alive");
         await guest.DisposeAsync();
         await other.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 
-    private static async Task BackInOrderAsync(Volume volume, GuestWriter old, GuestWriter successor)
+    private static async Task VerifyRecoveryAsync(Volume volume, GuestWriter old, GuestWriter successor)
     {
         await volume.WaitStatusAsync("currentSecondary", volume.Primary.Name);
         await volume.WaitProtectedAsync();
         await successor.WaitForWritesAsync(100);
-        OneAfterTheOther(old, successor);
+        AssertNoOverlap(old, successor);
         await old.DisposeAsync();
         await successor.DisposeAsync();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
     }
 }

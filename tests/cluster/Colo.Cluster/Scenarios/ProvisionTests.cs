@@ -4,7 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>From a manifest to a protected disk, and back to nothing.</summary>
+/// <summary>Creation and deletion of a volume.</summary>
 public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
 {
     [Fact]
@@ -12,7 +12,7 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
     {
         long start = Stopwatch.GetTimestamp();
         Volume volume = await VolumeAsync();
-        Notes.Add("apply to Protected", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("apply to Protected", Stopwatch.GetElapsedTime(start));
 
         string table = await Cluster.Kubectl.OutputAsync("get", "rvol", volume.Name);
         table.ShouldContain("Protected");
@@ -32,11 +32,11 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
             "--verify=crc32c",
             "--verify_fatal=1",
             "--thread")).EnsureSuccess();
-        await volume.ProveAsync();
+        await volume.VerifyAsync();
 
         start = Stopwatch.GetTimestamp();
         await volume.DeleteAsync();
-        Notes.Add("deleted within", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("deleted within", Stopwatch.GetElapsedTime(start));
         volume.HasFilesOn(volume.Primary).ShouldBeFalse();
         volume.HasFilesOn(volume.Secondary).ShouldBeFalse();
     }
@@ -49,7 +49,7 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
 
         long start = Stopwatch.GetTimestamp();
         await volume.DeleteAsync();
-        Notes.Add("deleted without its dead node after", Stopwatch.GetElapsedTime(start));
+        Measurements.Add("deleted without its dead node after", Stopwatch.GetElapsedTime(start));
 
         volume.HasFilesOn(volume.Primary).ShouldBeFalse();
         string events = await Cluster.Kubectl.OutputAsync(

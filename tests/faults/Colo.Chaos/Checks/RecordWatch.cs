@@ -3,27 +3,27 @@ using Colo.Chaos.World;
 
 namespace Colo.Chaos.Checks;
 
-/// <summary>Looks at the arbiter's record all the time: terms rise only, and a primary is never another one in the same term.</summary>
+/// <summary>Polls the record and checks that terms never decrease and that each term has one primary.</summary>
 internal sealed class RecordWatch : IAsyncDisposable
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
-    private readonly Stage stage;
+    private readonly Testbed testbed;
     private readonly CancellationTokenSource stop = new();
     private readonly Task watching;
 
-    public RecordWatch(Stage stage)
+    public RecordWatch(Testbed testbed)
     {
-        this.stage = stage;
+        this.testbed = testbed;
         watching = Task.Run(WatchAsync);
     }
 
-    /// <summary>The newest that the arbiter told.</summary>
+    /// <summary>The most recently read record.</summary>
     public VolumeRecord? Last { get; private set; }
 
     public string? Fault { get; private set; }
 
-    /// <summary>Switchovers that were asked for and done, as far as the looks at the record met them.</summary>
+    /// <summary>Number of completed switchovers that the polling saw.</summary>
     public int Switchovers { get; private set; }
 
     public async ValueTask DisposeAsync()
@@ -37,7 +37,7 @@ internal sealed class RecordWatch : IAsyncDisposable
     {
         while (!stop.IsCancellationRequested)
         {
-            if (await stage.LookAsync() is { } now)
+            if (await testbed.ReadRecordAsync() is { } now)
             {
                 bool wentBack = Last is not null && now.Term < Last.Term;
                 bool changedWithin = Last?.Primary is not null && now.Term == Last.Term && now.Primary != Last.Primary;

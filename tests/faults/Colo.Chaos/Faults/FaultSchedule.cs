@@ -26,7 +26,7 @@ internal enum FaultKind
     SlowDisk,
 }
 
-/// <summary>Whom it meets, by what he is for the volume when it begins.</summary>
+/// <summary>The target of a fault, by its role at the start of the round.</summary>
 internal enum Role
 {
     Primary,
@@ -34,10 +34,10 @@ internal enum Role
     Spare,
 }
 
-/// <param name="Kind">What happens,</param>
-/// <param name="Role">to whom, where it happens to a node,</param>
-/// <param name="After">so long after the round's begin,</param>
-/// <param name="For">for so long.</param>
+/// <param name="Kind">The type of fault.</param>
+/// <param name="Role">The target, if the fault hits a node.</param>
+/// <param name="After">Delay from the start of the round.</param>
+/// <param name="For">Duration of the fault.</param>
 internal sealed record Fault(FaultKind Kind, Role Role, TimeSpan After, TimeSpan For)
 {
     public override string ToString()
@@ -48,17 +48,14 @@ internal sealed record Fault(FaultKind Kind, Role Role, TimeSpan After, TimeSpan
     }
 }
 
-/// <summary>The faults of every round, from the seed alone: round n of a seed is the same however many rounds there are.</summary>
+/// <summary>Derives each round's faults from the seed and the round's number alone.</summary>
 internal static class FaultSchedule
 {
     private const int MostFaultsPerRound = 4;
 
-    /// <summary>What needs network namespaces and block devices, and so root, comes after it.</summary>
+    /// <summary>All later kinds need root.</summary>
     private const FaultKind LastWithoutRoot = FaultKind.Switchover;
 
-    /// <param name="seed">Of the run.</param>
-    /// <param name="round">From 0.</param>
-    /// <param name="hasRoot">Without it, only what needs none.</param>
     public static IReadOnlyList<Fault> Round(int seed, int round, bool hasRoot)
     {
         Random random = new(HashCode(seed, round));
@@ -66,7 +63,7 @@ internal static class FaultSchedule
         List<Fault> faults = [];
         for (int i = random.Next(1, MostFaultsPerRound + 1); i > 0; i--)
         {
-            // Each kind in its turn first, so that a short run has had many.
+            // The first fault cycles through the kinds, so that a short run covers many.
             FaultKind kind = faults.Count == 0 ? (FaultKind)((round + (seed & 0xff)) % kinds) : (FaultKind)random.Next(kinds);
             Role role = random.Next(8) switch { < 4 => Role.Primary, < 7 => Role.Secondary, _ => Role.Spare };
 
@@ -78,6 +75,6 @@ internal static class FaultSchedule
         return faults;
     }
 
-    /// <summary>The framework's own is another one in each process.</summary>
+    /// <summary>System.HashCode differs from process to process.</summary>
     private static int HashCode(int seed, int round) => unchecked((seed * 486187739) + (round * 16777619));
 }

@@ -2,10 +2,10 @@ using Colo.Chaos.World;
 
 namespace Colo.Chaos.Faults;
 
-/// <summary>Makes faults happen on a stage, heals them, and counts.</summary>
-internal sealed class Injector(Stage stage)
+/// <summary>Injects, heals and counts faults.</summary>
+internal sealed class Injector(Testbed testbed)
 {
-    /// <summary>One packet of so many is lost on a bad link.</summary>
+    /// <summary>A bad link drops one in this many packets.</summary>
     private const int LostOneIn = 5;
 
     private const int MostArbiterStarts = 10;
@@ -15,7 +15,7 @@ internal sealed class Injector(Stage stage)
 
     public IReadOnlyDictionary<FaultKind, int> Counts => counts;
 
-    /// <summary>All of them in their time; returns when each is healed, also where the run is cancelled.</summary>
+    /// <summary>Injects the faults on schedule. Returns when all are healed, even if the run is cancelled.</summary>
     public Task RunAsync(IReadOnlyList<Fault> faults, VolumeRecord now, CancellationToken token) =>
         Task.WhenAll(faults.Select(f => RunAsync(f, now, token)));
 
@@ -44,42 +44,42 @@ internal sealed class Injector(Stage stage)
 
     private Task<Func<Task>> BeginAsync(Fault fault, VolumeRecord now)
     {
-        string primary = now.Primary ?? Stage.Nodes[0];
-        string secondary = now.Secondary ?? Stage.Nodes.First(n => n != primary);
-        string spare = Stage.Nodes.First(n => n != primary && n != secondary);
+        string primary = now.Primary ?? Testbed.Nodes[0];
+        string secondary = now.Secondary ?? Testbed.Nodes.First(n => n != primary);
+        string spare = Testbed.Nodes.First(n => n != primary && n != secondary);
         string node = fault.Role switch { Role.Primary => primary, Role.Secondary => secondary, _ => spare };
         string peer = node == primary ? secondary : primary;
-        System.Net.IPAddress host = stage.Links.Host, operatorAt = stage.Links.AddressOf(Stage.OperatorPlace);
+        System.Net.IPAddress host = testbed.Links.Host, operatorAt = testbed.Links.AddressOf(Testbed.OperatorPlace);
 
-        // A one-way cut: what the node hears is lost, or what it says, by the parity of its time.
+        // The parity of the duration chooses the direction of a one-way cut.
         Direction oneWay = fault.For.Milliseconds % 2 == 0 ? Direction.Inbound : Direction.Outbound;
         return fault.Kind switch
         {
-            FaultKind.KillAgent => KillAsync(stage.Agents[node]),
-            FaultKind.FreezeAgent => stage.Agents[node].FreezeAsync(),
-            FaultKind.KillOperator => KillAsync(stage.Operator),
-            FaultKind.FreezeOperator => stage.Operator.FreezeAsync(),
-            FaultKind.KillArbiter => ArbiterAsync(stage.Api.StopAsync, StartArbiterAgainAsync),
-            FaultKind.FreezeArbiter => ArbiterAsync(stage.Api.FreezeAsync, stage.Api.ThawAsync),
+            FaultKind.KillAgent => KillAsync(testbed.Agents[node]),
+            FaultKind.FreezeAgent => testbed.Agents[node].FreezeAsync(),
+            FaultKind.KillOperator => KillAsync(testbed.Operator),
+            FaultKind.FreezeOperator => testbed.Operator.FreezeAsync(),
+            FaultKind.KillArbiter => ArbiterAsync(testbed.Api.StopAsync, StartArbiterAgainAsync),
+            FaultKind.FreezeArbiter => ArbiterAsync(testbed.Api.FreezeAsync, testbed.Api.ThawAsync),
             FaultKind.Switchover => SwitchoverAsync(secondary),
-            FaultKind.CutPeers => stage.Links.CutAsync(node, stage.Links.AddressOf(peer), Direction.Both),
-            FaultKind.CutPeersOneWay => stage.Links.CutAsync(node, stage.Links.AddressOf(peer), oneWay),
-            FaultKind.CutArbiter => stage.Links.CutAsync(node, host, Direction.Both),
-            FaultKind.CutArbiterOneWay => stage.Links.CutAsync(node, host, oneWay),
-            FaultKind.CutOperator => stage.Links.CutAsync(node, operatorAt, Direction.Both),
-            FaultKind.CutOperatorOneWay => stage.Links.CutAsync(node, operatorAt, oneWay),
-            FaultKind.LosePackets => stage.Links.LosePacketsAsync(node, LostOneIn),
-            FaultKind.SlowLink => stage.Links.SlowAsync(node),
-            FaultKind.FullDisk => stage.Disks[node].FillAsync(),
-            FaultKind.DiskErrors => stage.Disks[node].FailAsync(),
-            FaultKind.FlushErrors => stage.Disks[node].FailFlushesAsync(),
-            FaultKind.HungDisk => stage.Disks[node].HangAsync(),
-            FaultKind.SlowDisk => stage.Disks[node].SlowAsync(),
+            FaultKind.CutPeers => testbed.Links.CutAsync(node, testbed.Links.AddressOf(peer), Direction.Both),
+            FaultKind.CutPeersOneWay => testbed.Links.CutAsync(node, testbed.Links.AddressOf(peer), oneWay),
+            FaultKind.CutArbiter => testbed.Links.CutAsync(node, host, Direction.Both),
+            FaultKind.CutArbiterOneWay => testbed.Links.CutAsync(node, host, oneWay),
+            FaultKind.CutOperator => testbed.Links.CutAsync(node, operatorAt, Direction.Both),
+            FaultKind.CutOperatorOneWay => testbed.Links.CutAsync(node, operatorAt, oneWay),
+            FaultKind.LosePackets => testbed.Links.LosePacketsAsync(node, LostOneIn),
+            FaultKind.SlowLink => testbed.Links.SlowAsync(node),
+            FaultKind.FullDisk => testbed.Disks[node].FillAsync(),
+            FaultKind.DiskErrors => testbed.Disks[node].FailAsync(),
+            FaultKind.FlushErrors => testbed.Disks[node].FailFlushesAsync(),
+            FaultKind.HungDisk => testbed.Disks[node].HangAsync(),
+            FaultKind.SlowDisk => testbed.Disks[node].SlowAsync(),
             _ => throw new ArgumentOutOfRangeException(nameof(fault), fault.Kind, "no such fault"),
         };
     }
 
-    private static async Task<Func<Task>> KillAsync(Victim victim)
+    private static async Task<Func<Task>> KillAsync(SupervisedProcess victim)
     {
         await victim.KillAsync();
         return victim.EnsureStartedAsync;
@@ -97,26 +97,26 @@ internal sealed class Injector(Stage stage)
         };
     }
 
-    /// <summary>It has a minute to come up, which is little on a machine that builds something beside it.</summary>
+    /// <summary>Retries, because the API server may miss its startup deadline on a busy machine.</summary>
     private async Task StartArbiterAgainAsync()
     {
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                await stage.Api.StartAgainAsync();
+                await testbed.Api.StartAgainAsync();
                 return;
             }
             catch (Exception e) when (attempt < MostArbiterStarts && e is InvalidOperationException or TimeoutException)
             {
-                // Once more.
+                // Retry.
             }
         }
     }
 
     private async Task<Func<Task>> SwitchoverAsync(string to)
     {
-        await stage.AskForSwitchoverAsync(to);
+        await testbed.RequestSwitchoverAsync(to);
         return () => Task.CompletedTask;
     }
 }

@@ -5,22 +5,22 @@ using Colo.Testing;
 namespace Colo.Chaos.World;
 
 /// <summary>
-/// What a run that was itself killed has left: its processes, mounts, namespaces and links, known by the run's name, which holds the pid of
-/// its owner. The next run removes them; what belongs to a run that lives, or to none, is not touched.
+/// Removes the processes, mounts, namespaces and links of killed runs. Their names contain the PID of the run, so those of a live run are
+/// left alone.
 /// </summary>
 internal static partial class Leftovers
 {
-    /// <summary>Of this process. All that it starts has it in its environment.</summary>
+    /// <summary>The name of this run. All child processes have it in their environment.</summary>
     public static string Run { get; } = string.Create(CultureInfo.InvariantCulture, $"cc{Environment.ProcessId:x6}");
 
     private const string Variable = "COLO_CHAOS_RUN";
     private const string Namespaces = "/run/netns";
     private const string LinkClass = "/sys/class/net";
 
-    /// <summary>From here on every process that this one starts says whose it is.</summary>
+    /// <summary>Tags all future child processes with the name of this run.</summary>
     public static void MarkChildren() => Environment.SetEnvironmentVariable(Variable, Run);
 
-    /// <returns>The runs that had left something.</returns>
+    /// <returns>The names of the runs that were cleaned up.</returns>
     public static async Task<IReadOnlyList<string>> RemoveAsync()
     {
         List<(int Pid, string Run)> processes = [.. Processes()];
@@ -91,7 +91,7 @@ internal static partial class Leftovers
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                // It ended meanwhile, or is another user's.
+                // The process has exited or belongs to another user.
             }
 
             if (run is not null && RunName().IsMatch(run))

@@ -14,9 +14,8 @@ internal enum Direction
 }
 
 /// <summary>
-/// The network of one run: a bridge, and a network namespace for each place, all with a prefix that no other run has. Links are cut by
-/// rules inside the places' namespaces; nothing of the machine's own rules is touched. Without root there are no namespaces: places are
-/// loopback addresses then, and links cannot be cut. Disposing it removes every namespace, and with them their links and rules.
+/// The network of one run: a bridge, and a namespace for each agent and the operator. Firewall rules exist only inside these namespaces.
+/// Without root, it uses loopback addresses, and links cannot be cut.
 /// </summary>
 internal sealed class Links : IAsyncDisposable
 {
@@ -27,17 +26,17 @@ internal sealed class Links : IAsyncDisposable
     {
         IsIsolated = isIsolated;
 
-        // 198.18.0.0/15 is for benchmarks of networks (RFC 2544): nobody's LAN.
+        // RFC 2544 reserves 198.18.0.0/15 for benchmarks, so no LAN uses it.
         subnet = string.Create(CultureInfo.InvariantCulture, $"{(isIsolated ? "198.18" : "127.98")}.{RandomNumberGenerator.GetInt32(1, 255)}");
     }
 
-    /// <summary>False: no root, so no namespaces.</summary>
+    /// <summary>True if the run has network namespaces, which need root.</summary>
     public bool IsIsolated { get; }
 
-    /// <summary>Of this machine, as the places reach it.</summary>
+    /// <summary>This machine's address, as seen from the namespaces.</summary>
     public IPAddress Host => IPAddress.Parse(subnet + ".1");
 
-    /// <summary>A name that no other run has, and that tells whose it is: links, namespaces and mounts begin with it.</summary>
+    /// <summary>The unique prefix of this run's links, namespaces and mounts.</summary>
     public static string Run => Leftovers.Run;
 
     private string Bridge => Run + "br";
@@ -75,11 +74,11 @@ internal sealed class Links : IAsyncDisposable
 
     public IPAddress AddressOf(string place) => IPAddress.Parse(string.Create(CultureInfo.InvariantCulture, $"{subnet}.{10 + places.IndexOf(place)}"));
 
-    /// <summary>The command that runs it in that place. `ip netns exec` becomes the program: its pid is the program's.</summary>
+    /// <summary>Returns the command that runs a program in a namespace. `ip netns exec` keeps the PID.</summary>
     public (string File, IReadOnlyList<string> Arguments) In(string place, string program, IReadOnlyList<string> arguments) =>
         IsIsolated ? ("ip", ["netns", "exec", Namespace(place), program, .. arguments]) : (program, arguments);
 
-    /// <returns>What makes it whole again.</returns>
+    /// <returns>A function that restores the link.</returns>
     public async Task<Func<Task>> CutAsync(string place, IPAddress other, Direction direction)
     {
         List<string[]> rules = [];
@@ -96,14 +95,14 @@ internal sealed class Links : IAsyncDisposable
         return await RuleAsync(place, rules);
     }
 
-    /// <summary>Drops one packet in so many, both ways: TCP makes delays of it, up to seconds.</summary>
+    /// <summary>Drops packets in both directions. TCP turns the losses into delays of up to seconds.</summary>
     public Task<Func<Task>> LosePacketsAsync(string place, int oneIn)
     {
         string[] each = ["-i", "eth0", "-m", "statistic", "--mode", "nth", "--every", oneIn.ToString(CultureInfo.InvariantCulture), "--packet", "0", "-j", "DROP"];
         return RuleAsync(place, [["INPUT", .. each], ["OUTPUT", "-o", .. each[1..]]]);
     }
 
-    /// <summary>Delays what leaves that place: by netem where the kernel has it, else by a queue that is slowly emptied.</summary>
+    /// <summary>Delays outgoing packets with netem, or with a rate limit if the kernel has no netem.</summary>
     public async Task<Func<Task>> SlowAsync(string place)
     {
         string[] at = ["netns", "exec", Namespace(place), "tc", "qdisc"];
@@ -113,7 +112,7 @@ internal sealed class Links : IAsyncDisposable
             await Ip([.. at, "replace", "dev", "eth0", "root", "tbf", "rate", "2mbit", "burst", "16kb", "latency", "400ms"]);
         }
 
-        // Of two at a time the first to end ends both.
+        // If two such faults overlap, the first to end heals both.
         return () => Tool.RunAsync("ip", [.. at, "del", "dev", "eth0", "root"]);
     }
 

@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Chaos.World;
 
-/// <summary>Signals to a process of this run, by its pid; to one that has ended meanwhile it is none.</summary>
+/// <summary>Signals a process of this run. Does nothing if it has exited.</summary>
 internal static class Signal
 {
     public static Task SendAsync(int pid, string signal) =>

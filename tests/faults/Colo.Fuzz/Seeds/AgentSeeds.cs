@@ -8,8 +8,7 @@ using Google.Protobuf;
 
 namespace Colo.Fuzz.Seeds;
 
-/// <summary>Files as an agent writes them, and requests as a control plane sends them: one of each kind, in front the byte that chooses its
-/// door.</summary>
+/// <summary>One sample of each state file and each request. The first byte selects the parser.</summary>
 internal static class AgentSeeds
 {
     private const string Uid = "v";
@@ -109,6 +108,6 @@ internal static class AgentSeeds
         }
     }
 
-    private static void State(string folder, string name, byte door, byte[] content) =>
-        SeedMaker.Save(folder, AgentStateTarget.TargetName, name + ".bin", [door, .. content]);
+    private static void State(string folder, string name, byte fileKind, byte[] content) =>
+        SeedMaker.Save(folder, AgentStateTarget.TargetName, name + ".bin", [fileKind, .. content]);
 }

@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Fuzz.Seeds;
 
-/// <summary>What real servers say to our client, in every way it asks.</summary>
+/// <summary>Records the replies of real servers to our client.</summary>
 internal static class ClientSeeds
 {
     public static async Task MakeAsync(string folder, TempDirectory work)

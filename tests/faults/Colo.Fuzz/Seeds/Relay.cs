@@ -2,7 +2,7 @@ using System.Net.Sockets;
 
 namespace Colo.Fuzz.Seeds;
 
-/// <summary>Stands between a client and a server on unix sockets and keeps what each of them said, connection by connection.</summary>
+/// <summary>A proxy between two unix sockets that records both directions of each connection.</summary>
 internal sealed class Relay : IAsyncDisposable
 {
     private readonly Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -87,7 +87,7 @@ internal sealed class Relay : IAsyncDisposable
         }
         catch (SocketException)
         {
-            // One of the two hung up in its own way.
+            // One side disconnected.
         }
     }
 }

@@ -3,8 +3,7 @@ using Colo.Testing;
 namespace Colo.Fuzz.Seeds;
 
 /// <summary>
-/// Makes the corpus anew from real programs: their bytes to our server, their servers' bytes to our client, images that qemu-img wrote.
-/// Small files, kept in the repository; this runs when a protocol feature or a format variant is added.
+/// Records the corpus from real clients, servers and qemu-img. Run it after adding a protocol feature or a format variant.
 /// </summary>
 internal static class SeedMaker
 {

@@ -6,7 +6,7 @@ using Colo.Testing;
 
 namespace Colo.Fuzz.Seeds;
 
-/// <summary>What real clients, and ours, say to our server.</summary>
+/// <summary>Records what real clients and our client send to our server.</summary>
 internal static class ServerSeeds
 {
     private static readonly (string Name, string Command)[] Clients =
@@ -43,7 +43,7 @@ internal static class ServerSeeds
         await OurClientAsync(folder, work);
     }
 
-    /// <summary>Ours speaks each form of the protocol; its recordings are cut where the handshake ends.</summary>
+    /// <summary>Records our client in each protocol variant, and splits the recordings at the end of the handshake.</summary>
     private static async Task OurClientAsync(string folder, TempDirectory work)
     {
         for (int way = 0; way < ClientRequests.ConnectingWays; way++)

@@ -12,9 +12,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Colo.Fuzz.Targets;
 
 /// <summary>
-/// Any bytes as the message of any call, through the agent's own service: its parsing, its checks, its translation of refusals. A request is
-/// refused by name, or reaches the volumes as something that they may trust (<see cref="TrustingVolumes"/>). Never INTERNAL, which is what
-/// the service makes of an exception that nobody foresaw. An input's first byte chooses the call.
+/// Sends arbitrary bytes to the agent's gRPC service. The first byte selects the call. The service must reject a request or pass on valid
+/// values (<see cref="TrustingVolumes"/>). INTERNAL means an unexpected exception and is a failure.
 /// </summary>
 internal sealed class AgentRequestTarget : IFuzzTarget
 {
@@ -65,12 +64,12 @@ internal sealed class AgentRequestTarget : IFuzzTarget
         ];
     }
 
-    /// <summary>How many calls there are: one for each door of the service.</summary>
+    /// <summary>Number of methods of the service.</summary>
     public const int Calls = 12;
 
     public string Name => TargetName;
 
-    public string Summary => $"{volumes.Trusted} trusted, {refused} refused by name, {unreadable} no message at all";
+    public string Summary => $"{volumes.Trusted} accepted, {refused} rejected, {unreadable} unparsable";
 
     public void Run(byte[] input)
     {
@@ -101,7 +100,7 @@ internal sealed class AgentRequestTarget : IFuzzTarget
         }
     }
 
-    /// <summary>Its caller hears one event and hangs up.</summary>
+    /// <summary>Receives one event and disconnects.</summary>
     private async Task WatchAsync(WatchRequest request)
     {
         using CancellationTokenSource hangUp = new();

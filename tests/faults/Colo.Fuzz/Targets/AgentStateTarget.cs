@@ -8,43 +8,42 @@ using Colo.Replication;
 namespace Colo.Fuzz.Targets;
 
 /// <summary>
-/// What an agent reads at its start, from a disk that may be anybody's: a replica's state and epochs, the node's identity, a record. Each is
-/// refused by the exception that its reader promises, or gives something that adoption can work with and that is read back as written. An
-/// input's first byte chooses the file; state and epochs also come with a good checksum around, or nothing behind it would be reached.
+/// Fuzzes the files that an agent reads at startup. The first byte selects the file. A reader must throw its documented exception, or
+/// return a usable value that survives a round trip. Some inputs get a valid checksum, to reach the parser behind it.
 /// </summary>
 internal sealed class AgentStateTarget : IFuzzTarget
 {
     public const string TargetName = "agent-state";
 
-    /// <summary>The name of the directory is the volume's.</summary>
+    /// <summary>The volume's directory is named after its UID.</summary>
     private const string Uid = "v";
 
     private const long DiskBytes = 1 << 20;
 
-    private static readonly string[] Doors = ["state", "sealed-state", "epoch", "sealed-epoch", "identity", "record", "lineage", "lineage-map"];
+    private static readonly string[] FileKinds = ["state", "sealed-state", "epoch", "sealed-epoch", "identity", "record", "lineage", "lineage-map"];
 
     private readonly string root = Directory.CreateDirectory($"/dev/shm/colo-fuzz-{Guid.NewGuid():N}").FullName;
-    private readonly long[] taken = new long[Doors.Length];
+    private readonly long[] taken = new long[FileKinds.Length];
 
     public string Name => TargetName;
 
-    public string Summary => string.Join(", ", Doors.Select((door, i) => $"{taken[i]} of {door} believed"));
+    public string Summary => string.Join(", ", FileKinds.Select((fileKind, i) => $"{taken[i]} of {fileKind} accepted"));
 
     private string Replica => Path.Combine(root, Uid);
 
     public void Run(byte[] input)
     {
-        int door = input.Length == 0 ? 0 : input[0] % Doors.Length;
+        int fileKind = input.Length == 0 ? 0 : input[0] % FileKinds.Length;
         byte[] content = input.Length == 0 ? [] : input[1..];
         Directory.CreateDirectory(Replica);
         try
         {
-            Enter(door, content);
-            taken[door]++;
+            ReadFile(fileKind, content);
+            taken[fileKind]++;
         }
         catch (Exception e) when (e is VolumeFaultException or InvalidDataException or StateFileException)
         {
-            // Refused in the words that its reader promises.
+            // The reader rejected the input with its documented exception.
         }
         finally
         {
@@ -54,9 +53,9 @@ internal sealed class AgentStateTarget : IFuzzTarget
 
     public void Dispose() => Directory.Delete(root, recursive: true);
 
-    private void Enter(int door, byte[] content)
+    private void ReadFile(int fileKind, byte[] content)
     {
-        switch (door)
+        switch (fileKind)
         {
             case 0:
                 File.WriteAllBytes(StatePath, content);
@@ -105,18 +104,18 @@ internal sealed class AgentStateTarget : IFuzzTarget
             return;
         }
 
-        Require(state.Spec.Uid == Uid, "the state of another volume is believed");
+        Require(state.Spec.Uid == Uid, "the state of another volume was accepted");
         Require(state.HighestTerm >= state.Spec.Term && state.Spec.Term >= 1, $"terms {state.HighestTerm} and {state.Spec.Term}");
         state.Spec.Fill(new VolumeStatus());
         Require(state.Spec.PlainExportName is not null && state.Generation is not null && state.PeerGeneration is not null && state.BootId is not null,
-            "a part is missing that adoption looks at");
+            "a required part is missing");
         Require(state.Spec.ArbiterKubernetes || state.Spec.ArbiterDirectory.Length == 0 || Path.IsPathFullyQualified(state.Spec.ArbiterDirectory),
             $"a record looked for in '{state.Spec.ArbiterDirectory}'");
 
-        // What is believed is written at the next change, and must be readable then.
+        // An accepted state must survive a round trip.
         new StoredReplicaFile(StatePath).Write(state);
         StoredReplica again = new StoredReplicaFile(StatePath).Read() ?? throw new FuzzFailureException("written, and gone");
-        Require(again == state, "read back otherwise than written");
+        Require(again == state, "the state changed in a round trip");
     }
 
     private void ReadEpoch()
@@ -128,21 +127,21 @@ internal sealed class AgentStateTarget : IFuzzTarget
     private void ReadRecord()
     {
         VolumeRecordFile file = new(Replica, Uid);
-        VolumeRecord record = file.Read() ?? throw new FuzzFailureException("the record is there, and is not seen");
-        Require(record.Uid == Uid && record.Term >= 1 && record.Primary.Length > 0, $"a record that none can be: {record}");
+        VolumeRecord record = file.Read() ?? throw new FuzzFailureException("an existing record was not found");
+        Require(record.Uid == Uid && record.Term >= 1 && record.Primary.Length > 0, $"an invalid record: {record}");
         if (record.Term < long.MaxValue && record.Revision < long.MaxValue)
         {
-            Require(file.TryReplace(record, record with { Term = record.Term + 1 }).Done, "a record that was believed cannot be replaced");
-            Require(file.Read()?.Term == record.Term + 1, "replaced, and read back otherwise");
+            Require(file.TryReplace(record, record with { Term = record.Term + 1 }).Done, "an accepted record cannot be replaced");
+            Require(file.Read()?.Term == record.Term + 1, "the record changed in a round trip");
         }
     }
 
-    /// <summary>Record, activity log and map; what is believed can be written again.</summary>
+    /// <summary>Reads record, activity log and bitmap. Whatever is accepted must be writable again.</summary>
     private async Task ReadLineageAsync(byte[] map)
     {
         await using (LineageStore made = await LineageStore.OpenAsync(Replica, DiskBytes))
         {
-            // The map has its right length now: its content is what is in question.
+            // The bitmap now has the right length, so only its content is fuzzed.
             if (map.Length > 0)
             {
                 await made.WriteAsync(LineageRecord.Empty);

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Colo.Fuzz.Targets;
 
-/// <summary>Proves the driver itself: does on demand what it must notice. Not part of "all".</summary>
+/// <summary>Fails on demand, to test the fuzzer itself. It is not part of "all".</summary>
 internal sealed class CanaryTarget : IFuzzTarget
 {
     public const string TargetName = "canary";

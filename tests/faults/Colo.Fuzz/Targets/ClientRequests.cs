@@ -3,16 +3,13 @@ using Colo.Nbd.Client;
 
 namespace Colo.Fuzz.Targets;
 
-/// <summary>
-/// What our client asks a server for, always the same: a recorded answer fits when it is played back, because cookies count up from
-/// the start of a connection.
-/// </summary>
+/// <summary>A fixed sequence of requests. Recorded replies match it, because cookies count up from the start of a connection.</summary>
 internal static class ClientRequests
 {
-    /// <summary>Ways to ask, chosen by an input's first byte.</summary>
+    /// <summary>Number of handshake variants. The first byte of an input selects one.</summary>
     public const int Ways = 5;
 
-    /// <summary>Ways that go on to transmission; the others are INFO and LIST.</summary>
+    /// <summary>Number of variants that reach transmission. The others are INFO and LIST.</summary>
     public const int ConnectingWays = 3;
 
     public static NbdClientOptions Options(NbdEndpoint endpoint, int way) => new()
@@ -42,7 +39,7 @@ internal static class ClientRequests
         BlockStatus[] statuses = await Task.WhenAll(answers);
         if (device.LastError is { Kind: NbdClientErrorKind.InternalFault or NbdClientErrorKind.Timeout } fault)
         {
-            throw new FuzzFailureException("the client ended on a fault of its own", fault);
+            throw new FuzzFailureException("the client stopped with an internal error", fault);
         }
 
         return statuses.Count(s => s == BlockStatus.Ok);

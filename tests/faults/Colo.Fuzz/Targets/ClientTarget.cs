@@ -5,8 +5,7 @@ using Colo.Testing;
 namespace Colo.Fuzz.Targets;
 
 /// <summary>
-/// The NBD client: everything a server can say, from its greeting (handshake) or behind a good handshake (replies), over a real unix
-/// socket. The client ends with a typed error or with answers; every request gets its answer.
+/// Fuzzes the NBD client over a unix socket, during or after the handshake. The client must throw a typed error or complete every request.
 /// </summary>
 internal sealed class ClientTarget : IFuzzTarget
 {
@@ -50,7 +49,7 @@ internal sealed class ClientTarget : IFuzzTarget
         }
         catch (NbdClientException e) when (e.Kind is not (NbdClientErrorKind.InternalFault or NbdClientErrorKind.Timeout))
         {
-            // The server is at fault, and the client says how.
+            // The client rejected the server with its documented exception.
         }
     }
 
@@ -80,7 +79,7 @@ internal sealed class ClientTarget : IFuzzTarget
         }
     }
 
-    /// <summary>Says all it has to say, then listens until the client has gone: what it is told does not matter.</summary>
+    /// <summary>Sends the input, then discards what it receives until the client disconnects.</summary>
     private async Task AnswerAsync(Socket connection)
     {
         Task sending = SendAsync(connection, answer);
@@ -88,7 +87,7 @@ internal sealed class ClientTarget : IFuzzTarget
         {
             while (await connection.ReceiveAsync(unwanted) > 0)
             {
-                // Read on: the client must never have to wait for us.
+                // Keep reading, so that the client never blocks.
             }
         }
         finally

@@ -2,7 +2,7 @@ using Grpc.Core;
 
 namespace Colo.Fuzz.Targets;
 
-/// <summary>The context of a call that came over no network.</summary>
+/// <summary>The context of an in-process gRPC call.</summary>
 internal sealed class FuzzCall(CancellationToken token = default) : ServerCallContext
 {
     protected override string MethodCore => "/fuzz";

@@ -1,14 +1,14 @@
 namespace Colo.Fuzz.Targets;
 
-/// <summary>One door that hostile bytes can come to.</summary>
+/// <summary>An entry point for untrusted input.</summary>
 internal interface IFuzzTarget : IDisposable
 {
     string Name { get; }
 
-    /// <summary>What the run reached, in a few words and numbers: inputs that all fail at the first byte test nothing.</summary>
+    /// <summary>Says how far the inputs got. Inputs that all fail at the first byte test nothing.</summary>
     string Summary { get; }
 
-    /// <summary>Returns where the input was served or refused as it should be; any exception that comes out is a finding.</summary>
+    /// <summary>Returns if the input was handled or rejected correctly. Any exception is a failure.</summary>
     void Run(byte[] input);
 }
 

@@ -1,6 +1,6 @@
 namespace Colo.Fuzz.Targets;
 
-/// <summary>A connection whose peer says its piece, in pieces, and hangs up; what it is told is counted and kept up to a bound.</summary>
+/// <summary>A connection whose peer sends fixed bytes in pieces and disconnects. It counts the replies and keeps a bounded part.</summary>
 internal sealed class ScriptedStream(ReadOnlyMemory<byte> said, int pieceBytes) : Stream
 {
     private const int MaxKeptBytes = 64 << 10;
@@ -75,7 +75,7 @@ internal sealed class ScriptedStream(ReadOnlyMemory<byte> said, int pieceBytes) 
 
     public override void Flush()
     {
-        // Nothing is held back.
+        // Nothing is buffered.
     }
 
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();

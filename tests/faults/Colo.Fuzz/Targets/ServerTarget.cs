@@ -6,8 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Fuzz.Targets;
 
 /// <summary>
-/// The NBD server: everything a client can say, from its first byte (handshake) or behind a good handshake (transmission). After a
-/// while a good client comes by and must be served exactly as at the start.
+/// Fuzzes the NBD server, during or after the handshake. A correct client connects periodically and must be served as before.
 /// </summary>
 internal sealed class ServerTarget : IFuzzTarget
 {
@@ -32,7 +31,7 @@ internal sealed class ServerTarget : IFuzzTarget
         Name = name;
         this.prefixes = prefixes;
 
-        // Every third place on the disk answers later, from another thread: the waiting path of a session is fuzzed too.
+        // A third of the offsets complete on another thread, to cover the asynchronous path.
         disk = new MemoryDisk(DiskBytes) { Gate = static (_, offset) => offset / 4096 % 3 == 1 ? LaterAsync() : Task.CompletedTask };
         NbdExport export = new(ExportName, disk) { Description = "fuzz", Checkpoint = static _ => new(BlockStatus.Ok) };
         server = new NbdServer(new NbdServerOptions(), new NbdExportTable(export), faults);
@@ -86,7 +85,7 @@ internal sealed class ServerTarget : IFuzzTarget
 
     private static async Task LaterAsync() => await Task.Yield();
 
-    /// <summary>What the server itself calls a fault: a connection that stopped on ours, or a device that threw.</summary>
+    /// <summary>Collects the internal errors that the server logs.</summary>
     private sealed class FaultRecorder : ILogger<NbdServer>
     {
         private string? fault;

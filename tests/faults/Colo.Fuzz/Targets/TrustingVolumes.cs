@@ -5,7 +5,7 @@ using Colo.Replication;
 
 namespace Colo.Fuzz.Targets;
 
-/// <summary>The volumes of a node that exist on paper only: checks what the service hands to them, as the real ones trust it.</summary>
+/// <summary>Fake volumes that check every value that the real ones trust the service to have validated.</summary>
 internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 {
     private const int MaxTextLength = 253;
@@ -16,8 +16,8 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
     public Task<(VolumeStatus Status, bool Created)> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
     {
         Trust(new VolumeRef { Uid = spec.Uid, Term = spec.Term });
-        Require(Enum.IsDefined(policy) && Enum.IsDefined(spec.RecoveryPoint) && spec.Role is Role.Primary or Role.Secondary, "a word that does not exist");
-        Require(Enum.IsDefined(spec.Buffer.Medium) && Enum.IsDefined(spec.Buffer.OnFull) && spec.Buffer.LimitBytes > 0, "a buffer that cannot be");
+        Require(Enum.IsDefined(policy) && Enum.IsDefined(spec.RecoveryPoint) && spec.Role is Role.Primary or Role.Secondary, "an undefined enum value");
+        Require(Enum.IsDefined(spec.Buffer.Medium) && Enum.IsDefined(spec.Buffer.OnFull) && spec.Buffer.LimitBytes > 0, "an invalid buffer");
         Require(spec.SizeBytes >= 4096 && spec.SizeBytes % 4096 == 0 && spec.ResyncBytesPerSecond >= 0, $"size {spec.SizeBytes}, rate {spec.ResyncBytesPerSecond}");
         Require(new[] { spec.Name, spec.Namespace, spec.PlainExportName }.All(n => n.Length <= MaxTextLength), "a name that is too long");
         Require(!spec.ArbiterKubernetes && Path.IsPathFullyQualified(spec.ArbiterDirectory) && spec.ArbiterDirectory.Length <= 4096, $"a record in '{spec.ArbiterDirectory}'");
@@ -115,13 +115,13 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
     private static void Check(PeerSpec? peer) => Require(
         peer is null || new[] { peer.Node, peer.ReplicationAddress, peer.ExportName, peer.QmpAddress }.All(t => t.Length <= MaxAddressLength),
-        "a peer whose names have no bound");
+        "a peer name that is too long");
 
     private static void Require(bool holds, string what)
     {
         if (!holds)
         {
-            // The service makes INTERNAL of it, which the target takes for what it is.
+            // The service turns this into INTERNAL, which the target reports.
             throw new FuzzFailureException($"handed to the volumes: {what}");
         }
     }

@@ -1,33 +1,29 @@
 namespace Colo.PowerCut.Tests;
 
-/// <summary>How much of what was not yet durable the disk has.</summary>
+/// <summary>Which unsynced changes survive a cut.</summary>
 public enum CutKind
 {
-    /// <summary>No power cut: the processes died, and the page cache did not.</summary>
+    /// <summary>Only the processes die. The page cache and tmpfs survive.</summary>
     ProcessDeath,
 
-    /// <summary>Nothing.</summary>
+    /// <summary>No unsynced change survives.</summary>
     NothingMore,
 
-    /// <summary>All that had ended.</summary>
+    /// <summary>All completed changes survive.</summary>
     EverythingMore,
 
-    /// <summary>Any sectors of any change, in any order; any names of unsynced directories, lost or kept; lengths before or after.</summary>
+    /// <summary>Any sectors of any change survive, in any order. Each unsynced name and length is either old or new.</summary>
     Torn,
 }
 
-/// <summary>What lies on the disks after a cut at one step.</summary>
-/// <param name="files">The recording.</param>
-/// <param name="step">The last step that happened.</param>
-/// <param name="kind">What becomes of the rest.</param>
-/// <param name="random">Of a printed seed.</param>
+/// <summary>The content of the disks after a cut that follows the given step.</summary>
 public sealed class CrashImage(RecordedFiles files, int step, CutKind kind, Random random)
 {
     public const int SectorBytes = 512;
 
     private readonly Dictionary<Inode, byte[]> contents = [];
 
-    /// <summary>Files and directories that are there, by path, those above before those below.</summary>
+    /// <summary>Returns the surviving files and directories, parents first.</summary>
     public SortedDictionary<string, Inode> Entries()
     {
         SortedDictionary<string, Inode> entries = new(StringComparer.Ordinal);
@@ -57,7 +53,7 @@ public sealed class CrashImage(RecordedFiles files, int step, CutKind kind, Rand
         return content;
     }
 
-    /// <summary>As the recorded process last saw it; null where it never looked.</summary>
+    /// <summary>The last modification time that the recorded process saw, or null if it never asked.</summary>
     public long? ChangedTime(Inode file) =>
         file.ChangedTimes.LastOrDefault(t => t.Step <= step) is { Nanoseconds: > 0 } seen ? seen.Nanoseconds : null;
 
@@ -107,7 +103,7 @@ public sealed class CrashImage(RecordedFiles files, int step, CutKind kind, Rand
         return content.ToArray();
     }
 
-    /// <summary>All, nothing, or some sectors.</summary>
+    /// <summary>Applies all, none or some sectors of the change.</summary>
     private void PutSome(MemoryStream content, FileChange change)
     {
         int how = random.Next(4);

@@ -4,8 +4,8 @@ using System.Text.RegularExpressions;
 namespace Colo.PowerCut.Tests;
 
 /// <summary>
-/// Every file below one directory as the recorded processes changed it: which content and which names are durable from when. A sync of a
-/// file makes its content durable, never its name; a sync of a directory makes the names in it durable, never their files' content.
+/// Tracks when each recorded change becomes durable. Syncing a file makes its content durable, but not its name. Syncing a directory makes
+/// its names durable, but not their content.
 /// </summary>
 public sealed partial class RecordedFiles
 {
@@ -13,7 +13,7 @@ public sealed partial class RecordedFiles
     private readonly Dictionary<string, Inode> live = new(StringComparer.Ordinal);
     private int inodes;
 
-    /// <param name="directories">Only what lies below one of them counts.</param>
+    /// <param name="directories">Files outside these directories are ignored.</param>
     public RecordedFiles(IReadOnlyList<string> directories)
     {
         roots = [.. directories.Select(d => d + "/")];
@@ -26,7 +26,7 @@ public sealed partial class RecordedFiles
     /// <summary>By full path.</summary>
     public Dictionary<string, List<NameVersion>> Names { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Where a sync of a recorded file or directory began and where it ended, in the order of the ends.</summary>
+    /// <summary>The starts and ends of all syncs, ordered by their ends.</summary>
     public List<FlushPoint> FlushPoints { get; } = [];
 
     public int Changes { get; private set; }
@@ -39,7 +39,7 @@ public sealed partial class RecordedFiles
         }
     }
 
-    /// <summary>As if the recorded agents had left out the syncs of some contents, or of some names.</summary>
+    /// <summary>Removes syncs from the recording, to simulate a bug in the agent.</summary>
     public void ForgetSyncs(Func<string, FileChange, bool> contents, Func<string, bool> names)
     {
         foreach ((string path, List<NameVersion> versions) in Names)
@@ -107,7 +107,7 @@ public sealed partial class RecordedFiles
         {
             if (flags.Contains("O_DIRECTORY", StringComparison.Ordinal))
             {
-                // There before the recording began.
+                // The directory existed before the recording.
                 live[path] = new Inode(++inodes, isDirectory: true);
                 return;
             }
@@ -171,7 +171,7 @@ public sealed partial class RecordedFiles
         }
     }
 
-    /// <summary>A call that changes a file and that this model does not know would make every result a lie.</summary>
+    /// <summary>An unknown call that changes a file would invalidate every result.</summary>
     private void RefuseWhatIsNotModelled(SystemCall call)
     {
         if (call.Name is "openat" or "statx" or "pwrite64" or "pwritev" or "pwritev2" or "fsync" or "fdatasync" or "rename" or "unlink" or "rmdir"
@@ -190,7 +190,7 @@ public sealed partial class RecordedFiles
 
     private static bool MayHaveHappened(SystemCall call) => call.Succeeded || call.End == SystemCall.Never;
 
-    /// <summary>What of it was written; all of it may have been where nobody was told.</summary>
+    /// <summary>Returns the bytes that were written. A call that never returned may have written all of them.</summary>
     private static byte[] Taken(byte[] data, SystemCall call) =>
         call.End == SystemCall.Never ? data : data[..(int)Math.Clamp(call.Result, 0, data.Length)];
 

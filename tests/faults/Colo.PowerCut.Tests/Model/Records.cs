@@ -9,8 +9,10 @@ public enum ChangeKind
     SetLength,
 }
 
-/// <summary>A change of a file's content. Durable from the step where a sync that began after its end has ended; a disk may have it, or any
-/// sectors of it, from the step where it begins.</summary>
+/// <summary>
+/// A change of a file's content. Any of its sectors may be on disk once it begins. It is durable after a sync that began after it had
+/// ended.
+/// </summary>
 public sealed record FileChange(ChangeKind Kind, long Offset, long Length, byte[] Data, int Begin, int End)
 {
     public int DurableFrom { get; set; } = SystemCall.Never;
@@ -29,14 +31,11 @@ public sealed class Inode(int number, bool isDirectory)
     public List<(int Step, long Nanoseconds)> ChangedTimes { get; } = [];
 }
 
-/// <summary>What a name leads to from some step on; null where it was removed.</summary>
+/// <summary>The target of a name from some step on. Null if the name was removed.</summary>
 public sealed record NameVersion(Inode? Target, int Begin, int End)
 {
     public int DurableFrom { get; set; } = SystemCall.Never;
 }
 
-/// <summary>A step at which a sync began (what it is asked to keep is not yet safe), or ended (it is).</summary>
-/// <param name="Step">Of the recording.</param>
-/// <param name="IsEnd">It ended there, with success.</param>
-/// <param name="Path">Of the file or directory that was synced.</param>
+/// <summary>A step at which a sync began or succeeded.</summary>
 public sealed record FlushPoint(int Step, bool IsEnd, string Path);

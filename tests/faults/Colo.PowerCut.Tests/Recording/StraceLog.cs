@@ -50,7 +50,7 @@ public static partial class StraceLog
             }
         }
 
-        // Cut off with their process: what they were to do may have happened, in part.
+        // The process died during these calls, so they may have partly taken effect.
         calls.AddRange(unfinished.Values.Select(u => u.Call with { Arguments = ArgumentsOf(u.Head) }));
         return new(calls, times);
     }
@@ -70,7 +70,7 @@ public static partial class StraceLog
 
     public static string Text(string hex) => Encoding.UTF8.GetString(Bytes(hex));
 
-    /// <summary>The path behind a descriptor; null where it has none or was removed.</summary>
+    /// <summary>Returns a descriptor's path, or null if it has none or was deleted.</summary>
     public static string? PathOf(string descriptor) =>
         Annotated().Match(descriptor) is { Success: true } match && !descriptor.EndsWith("(deleted)", StringComparison.Ordinal)
             ? Text(match.Groups["path"].Value)

@@ -1,10 +1,9 @@
 namespace Colo.PowerCut.Tests;
 
-/// <summary>One system call of a recorded process. Steps are counted over the whole recording: one where a call begins, one where it
-/// ends; a call that never ended (its process was killed) has no end.</summary>
-/// <param name="Name">As the kernel's manual calls it.</param>
-/// <param name="Arguments">As strace prints them, strings still in hex.</param>
-/// <param name="Begin">Its first step.</param>
+/// <summary>
+/// A recorded system call, with its arguments as strace prints them. The start and the end of each call are one step each. A call has no
+/// end if its process was killed.
+/// </summary>
 public sealed record SystemCall(string Name, string[] Arguments, int Begin)
 {
     public const int Never = int.MaxValue;

@@ -5,8 +5,8 @@ using Grpc.Net.Client;
 namespace Colo.PowerCut.Tests;
 
 /// <summary>
-/// Two real agents, a and b, under one strace that records, with all data, each call by which they change files. They run under a boot id of
-/// their own, so that whoever opens their files later is another boot.
+/// Two real agents under one strace, which records their file changes with all data. They get a fake boot ID, so that recovery sees a
+/// reboot.
 /// </summary>
 public sealed class TracedPair : IAsyncDisposable
 {
@@ -28,7 +28,6 @@ public sealed class TracedPair : IAsyncDisposable
         }
     }
 
-    /// <summary>Of the recorded boot.</summary>
     private const string RecordedBoot = "11111111-2222-4333-8444-555555555555";
 
     public string TracePath => Path.Combine(root, "trace");
@@ -45,7 +44,7 @@ public sealed class TracedPair : IAsyncDisposable
 
     public static string RecordsOf(string root) => Path.Combine(root, "records");
 
-    /// <summary>As both the recorded agents and those that recover are started.</summary>
+    /// <summary>The arguments of both the recorded and the recovering agents.</summary>
     public static IReadOnlyList<string> Arguments(string root, string node, string run) => new AgentCommandLine(node, Path.Combine(root, node))
     {
         SocketDirectory = Path.Combine(run, "s"),
@@ -69,7 +68,7 @@ public sealed class TracedPair : IAsyncDisposable
 
     public async Task KillAsync(string node) => await SignalAsync(node, "KILL");
 
-    /// <summary>Ends it in order, and starts it again under the same recording.</summary>
+    /// <summary>Shuts the agent down and restarts it within the same recording.</summary>
     public async Task RestartAsync(string node)
     {
         await File.WriteAllTextAsync(Path.Combine(root, "again"), "");
@@ -78,7 +77,7 @@ public sealed class TracedPair : IAsyncDisposable
         await Eventually.TrueAsync(() => AnswersAsync(client), $"agent {node} answers again");
     }
 
-    /// <summary>Ends both in order, where they still run, and the recording with them.</summary>
+    /// <summary>Shuts the remaining agents down and returns the recording.</summary>
     public async Task<SystemCallLog> EndAsync(params string[] stillRunning)
     {
         foreach (string node in stillRunning)
@@ -102,7 +101,7 @@ public sealed class TracedPair : IAsyncDisposable
 
     private async Task StartAsync()
     {
-        // Of whoever installs an agent, and there before it.
+        // An installation creates these directories before the agent starts.
         Directory.CreateDirectory(Records);
         Directory.CreateDirectory(PoolOf("a"));
         Directory.CreateDirectory(PoolOf("b"));

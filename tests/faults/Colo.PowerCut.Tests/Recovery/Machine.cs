@@ -5,31 +5,30 @@ using Colo.Testing;
 namespace Colo.PowerCut.Tests;
 
 /// <summary>
-/// Puts what a cut leaves onto the paths where the agents had it, one cut after another. A disk stays the file that it was (its inode, its
-/// time of birth): a machine that comes back has its old disks, not copies of them.
+/// Restores the files that survive a cut to their original paths. A disk keeps its inode and birth time, as after a real reboot.
 /// </summary>
 public sealed class Machine : IDisposable
 {
     private readonly RecordedRun run;
-    private readonly string attic;
+    private readonly string keptDisks;
     private readonly Dictionary<string, string> disks = new(StringComparer.Ordinal);
 
     public Machine(RecordedRun run)
     {
         this.run = run;
-        attic = Path.Combine(run.Root, "attic");
-        Directory.CreateDirectory(attic);
+        keptDisks = Path.Combine(run.Root, "keptDisks");
+        Directory.CreateDirectory(keptDisks);
         foreach (string node in new[] { "a", "b" })
         {
             string disk = DiskOf(node);
-            disks[disk] = Path.Combine(attic, node);
+            disks[disk] = Path.Combine(keptDisks, node);
             File.Move(disk, disks[disk]);
         }
     }
 
     public string DiskOf(string node) => Path.Combine(run.Root, node, "pool", PairWorkload.Uid, "disk.raw");
 
-    /// <summary>The pools of the nodes, and with <paramref name="withMemory"/> what they had in tmpfs; and the record.</summary>
+    /// <summary>Restores the pools and the record, and with <paramref name="withMemory"/> also tmpfs.</summary>
     public async Task RestoreAsync(
         IReadOnlyDictionary<string, CrashImage> nodes, CrashImage records, long certain, bool withMemory = false)
     {
@@ -44,7 +43,7 @@ public sealed class Machine : IDisposable
         await PutAsync(records, path => IsBelow(path, TracedPair.RecordsOf(run.Root)));
         PutNewestRecord(certain);
 
-        // Whoever opens them now does so in a boot that begins after all that is there.
+        // The simulated boot must begin after the last change of these files.
         BootId.Began = TimeProvider.System.GetUtcNow();
     }
 
@@ -62,7 +61,7 @@ public sealed class Machine : IDisposable
 
             if (disks.TryGetValue(path, out string? kept))
             {
-                // A second name: the file outlives what recovery does to the first.
+                // A hard link keeps the inode even if recovery deletes the file.
                 (await Tool.RunAsync("ln", kept, path)).EnsureSuccess();
             }
 
@@ -79,7 +78,7 @@ public sealed class Machine : IDisposable
         }
     }
 
-    /// <summary>A control plane outside of the recording wrote the record, too.</summary>
+    /// <summary>The test also wrote the record, outside the recording.</summary>
     private void PutNewestRecord(long certain)
     {
         VolumeRecordFile file = new(TracedPair.RecordsOf(run.Root), PairWorkload.Uid);

@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>All of an agent but its gRPC listener, in this process: it adopts what lies in a node's pool after a cut, as another boot.</summary>
+/// <summary>An in-process agent without a gRPC listener. It adopts a node's pool after a cut.</summary>
 public sealed class RecoveredNode : IAsyncDisposable
 {
     private readonly string root;
@@ -44,17 +44,18 @@ public sealed class RecoveredNode : IAsyncDisposable
         }
     }
 
-    /// <summary>Null where the node has no replica.</summary>
+    /// <summary>Null if the node has no replica.</summary>
     public VolumeStatus? Status => catalog.Status("").SingleOrDefault();
 
     public ReplicaRegistry Calls => catalog;
 
     public string ReplicationAddress => app.Services.GetRequiredService<Colo.Agent.Service.BoundAddresses>().Replication;
 
-    /// <param name="root">Of the recording.</param>
-    /// <param name="node">Which of the two.</param>
-    /// <param name="hasPeer">The other is started, too. Alone, a primary need not wait for it for long; with it, a busy machine must not look
-    /// like a lost peer.</param>
+    /// <param name="root">Directory of the recording.</param>
+    /// <param name="node">"a" or "b".</param>
+    /// <param name="hasPeer">
+    /// The other node starts too. The peer timeout is then longer, so that a busy machine does not look like a lost peer.
+    /// </param>
     public static async Task<RecoveredNode> StartAsync(string root, string node, bool hasPeer = false)
     {
         RecoveredNode recovered = new(root, node, hasPeer ? TimeSpan.FromMilliseconds(1500) : TimeSpan.FromMilliseconds(100));
@@ -62,7 +63,7 @@ public sealed class RecoveredNode : IAsyncDisposable
         return recovered;
     }
 
-    /// <summary>Once the primary serves, or will not.</summary>
+    /// <summary>Waits until the replica no longer holds requests.</summary>
     public async Task<VolumeStatus> WhenSettledAsync()
     {
         try
@@ -77,10 +78,10 @@ public sealed class RecoveredNode : IAsyncDisposable
         return Status!;
     }
 
-    /// <summary>All of the disk as its guest reads it; null where it is refused.</summary>
+    /// <summary>Reads the whole disk as the guest. Returns null if the read fails.</summary>
     public Task<byte[]?> ReadAsync(long sizeBytes) => ReadAsync("", sizeBytes);
 
-    /// <summary>As a secondary VM would.</summary>
+    /// <summary>Reads the secondary VM's view.</summary>
     public Task<byte[]?> ReadViewAsync(long sizeBytes) => ReadAsync("-vmview", sizeBytes);
 
     public async ValueTask DisposeAsync()
@@ -99,7 +100,7 @@ public sealed class RecoveredNode : IAsyncDisposable
 
     private static string RunOf(string root, string node) => Path.Combine(root, "r" + node);
 
-    /// <summary>Its log goes to <see cref="Log"/>: hundreds of agents on the console would hide what a test says.</summary>
+    /// <summary>Silences the console, because hundreds of agents would bury the test's output. Use <see cref="Log"/>.</summary>
     private static WebApplication Build(IReadOnlyList<string> arguments)
     {
         TextWriter console = Console.Out;

@@ -3,16 +3,16 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>A change that the guest asked for. Every sector of it can be told from any other by its content.</summary>
-/// <param name="Number">1 and more; rises in the order in which changes of the same sector were asked for.</param>
-public sealed record GuestChange(long Number, long FirstSector, int Sectors, bool Zeroes, bool ForceUnitAccess, long Asked)
+/// <summary>A write or zero request of the guest.</summary>
+/// <param name="Number">Starts at 1 and increases with each request.</param>
+public sealed record GuestChange(long Number, long FirstSector, int Sectors, bool Zeroes, bool ForceUnitAccess, long Sent)
 {
     public long Acknowledged { get; set; } = long.MaxValue;
 }
 
 /// <summary>
-/// What the guest asked for and what it was answered, with the times of both. Writers own their sectors, so that changes of one sector
-/// never overlap in time.
+/// Every change and flush of the guest, with the times of request and acknowledgement. Unlike <see cref="WriteJournal"/>, it can say what
+/// had to be durable at any past moment. Changes of one sector never overlap in time.
 /// </summary>
 public sealed class DurabilityHistory(long sectors)
 {
@@ -20,7 +20,7 @@ public sealed class DurabilityHistory(long sectors)
 
     private readonly Lock gate = new();
     private readonly List<GuestChange>[] bySector = [.. Enumerable.Range(0, (int)sectors).Select(_ => new List<GuestChange>())];
-    private readonly List<(long Asked, long Acknowledged)> flushes = [];
+    private readonly List<(long Sent, long Acknowledged)> flushes = [];
     private long numbers;
 
     public long Sectors => sectors;
@@ -38,10 +38,10 @@ public sealed class DurabilityHistory(long sectors)
         }
     }
 
-    /// <summary>Nanoseconds since 1970, of the clock by which the recording counts.</summary>
+    /// <summary>Nanoseconds since 1970, as in the recording.</summary>
     public static long Now => (TimeProvider.System.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks * 100;
 
-    public GuestChange Ask(long firstSector, int count, bool zeroes, bool forceUnitAccess)
+    public GuestChange Begin(long firstSector, int count, bool zeroes, bool forceUnitAccess)
     {
         lock (gate)
         {
@@ -63,9 +63,12 @@ public sealed class DurabilityHistory(long sectors)
         }
     }
 
-    /// <summary>A flush that was asked for after a time, or a FUA change with a higher number, was answered before the cut.</summary>
+    /// <summary>
+    /// True if a flush sent after <paramref name="since"/>, or a FUA change after <paramref name="number"/>, was acknowledged before the
+    /// cut.
+    /// </summary>
     public bool WasPromisedDurable(long number, long since, long certain) =>
-        flushes.Exists(f => f.Asked >= since && f.Acknowledged <= certain)
+        flushes.Exists(f => f.Sent >= since && f.Acknowledged <= certain)
         || bySector.SelectMany(history => history).Any(c => c.Number > number && c.ForceUnitAccess && c.Acknowledged <= certain);
 
     public static byte[] Payload(GuestChange change)
@@ -79,29 +82,27 @@ public sealed class DurabilityHistory(long sectors)
         return payload;
     }
 
-    /// <summary>What is wrong with a disk after a cut, or null: each sector holds the last change of it that was flushed before the cut, or
-    /// one asked for later.</summary>
-    /// <param name="disk">All of it.</param>
-    /// <param name="certain">What was acknowledged by then, was acknowledged before the cut.</param>
-    /// <param name="possible">What was asked for by then may have reached the disk.</param>
+    /// <summary>Checks that each sector holds its last flushed change or a later one. Returns the first error, or null.</summary>
+    /// <param name="disk">The whole disk after the cut.</param>
+    /// <param name="certain">The latest time that is certainly before the cut.</param>
+    /// <param name="possible">Requests sent until this time may have reached the disk.</param>
     public string? Fault(ReadOnlySpan<byte> disk, long certain, long possible)
     {
-        long flushed = flushes.Where(f => f.Acknowledged <= certain).Select(f => f.Asked).DefaultIfEmpty(0).Max();
-        return Fault(disk, c => c.Acknowledged <= flushed || (c.ForceUnitAccess && c.Acknowledged <= certain), c => c.Asked <= possible);
+        long flushed = flushes.Where(f => f.Acknowledged <= certain).Select(f => f.Sent).DefaultIfEmpty(0).Max();
+        return Fault(disk, c => c.Acknowledged <= flushed || (c.ForceUnitAccess && c.Acknowledged <= certain), c => c.Sent <= possible);
     }
 
-    /// <summary>What is wrong with a disk that must hold exactly the changes up to a number, and may hold none after it; or null.</summary>
+    /// <summary>Checks that the disk holds exactly the changes up to <paramref name="number"/>.</summary>
     public string? FaultAt(ReadOnlySpan<byte> disk, long number) => Fault(disk, c => c.Number <= number, c => c.Number <= number);
 
-    /// <summary>As after a failover to a checkpoint: the changes up to a number, none of those that the lost primary alone was asked for, and
-    /// what was asked of the new one.</summary>
+    /// <summary>Checks that the disk holds the checkpoint and the new primary's changes, but no later change of the old primary.</summary>
     public string? FaultAfterFailover(ReadOnlySpan<byte> disk, long checkpoint, long lastOfOldPrimary, long certain, long possible)
     {
-        long flushed = flushes.Where(f => f.Acknowledged <= certain).Select(f => f.Asked).DefaultIfEmpty(0).Max();
+        long flushed = flushes.Where(f => f.Acknowledged <= certain).Select(f => f.Sent).DefaultIfEmpty(0).Max();
         return Fault(
             disk,
             c => c.Number <= checkpoint || (c.Number > lastOfOldPrimary && (c.Acknowledged <= flushed || (c.ForceUnitAccess && c.Acknowledged <= certain))),
-            c => c.Number <= checkpoint || (c.Number > lastOfOldPrimary && c.Asked <= possible));
+            c => c.Number <= checkpoint || (c.Number > lastOfOldPrimary && c.Sent <= possible));
     }
 
     private string? Fault(ReadOnlySpan<byte> disk, Func<GuestChange, bool> mustBeThere, Func<GuestChange, bool> mayBeThere)
@@ -131,7 +132,7 @@ public sealed class DurabilityHistory(long sectors)
             if (!matches)
             {
                 string must = from < 0 ? "nothing" : $"change {history[from].Number}{(history[from].Zeroes ? " (zeroes)" : "")}";
-                return $"sector {sector}: {must} or later was due, there is {Describe(found, sector)}; its history: "
+                return $"sector {sector}: {must} or later was expected, there is {Describe(found, sector)}; its history: "
                     + string.Join(", ", history.Skip(Math.Max(0, from - 2)).Take(8).Select(c => c.Number));
             }
         }
@@ -144,6 +145,6 @@ public sealed class DurabilityHistory(long sectors)
         long number = BinaryPrimitives.ReadInt64LittleEndian(found);
         Span<byte> expected = stackalloc byte[SectorBytes];
         WriteJournal.FillSlot(expected, sector, number);
-        return found.IndexOfAnyExcept((byte)0) < 0 ? "zeroes" : found.SequenceEqual(expected) ? $"change {number}" : "what nobody wrote there";
+        return found.IndexOfAnyExcept((byte)0) < 0 ? "zeroes" : found.SequenceEqual(expected) ? $"change {number}" : "foreign data";
     }
 }

@@ -7,8 +7,8 @@ using Colo.Testing;
 namespace Colo.PowerCut.Tests;
 
 /// <summary>
-/// The life of one volume that is recorded: made on two nodes, written by a guest in rounds that end with a checkpoint, then written on
-/// without one until the primary is killed; the secondary is promoted, written, and ended in order.
+/// The recorded workload. A guest writes between checkpoints until the primary is killed. Then the secondary is promoted, written and shut
+/// down.
 /// </summary>
 public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium medium, RecoveryPoint recoveryPoint, int seed)
 {
@@ -17,9 +17,8 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     private const int Rounds = 3;
     private const int ChangesARound = 24;
 
-    private readonly GuestWriters writers = new(run, seed);
+    private readonly RecordedLoad writers = new(run, seed);
 
-    /// <summary>To the end as its summary tells it.</summary>
     public async Task RunAsync()
     {
         await MakeAsync();
@@ -51,8 +50,8 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
     }
 
     /// <summary>
-    /// Otherwise: the secondary dies, the primary writes on alone, is ended in order and started again, and killed. Each part of it writes
-    /// to extents of its own, but for one, so that what a part noted is needed after the next.
+    /// The secondary dies. The primary runs degraded, restarts and is killed. The phases write mostly to different extents, so the final
+    /// resync needs the marks of each phase.
     /// </summary>
     public async Task RunOutageAsync()
     {

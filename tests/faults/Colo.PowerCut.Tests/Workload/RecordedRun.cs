@@ -2,13 +2,13 @@ using Colo.Contracts;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>A checkpoint that both sides answered: the last change that it holds.</summary>
+/// <summary>A completed checkpoint and the last change that it contains.</summary>
 public sealed record TakenCheckpoint(long ClosedEpoch, long LastChange);
 
-/// <summary>The record as somebody outside of the recording wrote it.</summary>
+/// <summary>A record that the test wrote outside the recording.</summary>
 public sealed record WrittenRecord(long Acknowledged, VolumeRecord Record);
 
-/// <summary>What happened while two agents were recorded, in times of one clock.</summary>
+/// <summary>The events of a recording. All times come from one clock.</summary>
 public sealed class RecordedRun(string root, long sizeBytes)
 {
     public string Root { get; } = root;
@@ -21,23 +21,23 @@ public sealed class RecordedRun(string root, long sizeBytes)
 
     public List<WrittenRecord> Records { get; } = [];
 
-    /// <summary>From when on node a, or b, must have its replica.</summary>
+    /// <summary>The time from which each node must have its replica.</summary>
     public Dictionary<string, long> Prepared { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>From when on replication runs.</summary>
+    /// <summary>The time at which replication started.</summary>
     public long Started { get; set; } = long.MaxValue;
 
     /// <summary>The failover is to the last checkpoint.</summary>
     public bool CommitsBuffer { get; init; }
 
-    /// <summary>The last change that the old primary was asked for.</summary>
+    /// <summary>The last change that was sent to the old primary.</summary>
     public long LastOfOldPrimary { get; set; }
 
     public long PromotionAsked { get; set; } = long.MaxValue;
 
     public long PromotionAnswered { get; set; } = long.MaxValue;
 
-    /// <summary>The buffer of the failover is on the disk.</summary>
+    /// <summary>The time at which the failover had committed its buffer.</summary>
     public long Committed { get; set; } = long.MaxValue;
 
     public RecordedFiles Files { get; private set; } = new([]);
@@ -54,13 +54,12 @@ public sealed class RecordedRun(string root, long sizeBytes)
     /// <summary>Both have their replicas, replication runs or ran, and a is the primary.</summary>
     public bool IsPair(int step) => TimeOf(step) >= Started && TimeOf(step) < Promoting;
 
-    /// <summary>From when on the record may name b.</summary>
+    /// <summary>The time from which the record may name b as primary.</summary>
     private long Promoting => Records.Find(r => r.Record.Term > 1)?.Acknowledged ?? long.MaxValue;
 
-    /// <summary>Whose file it is; null of one that is nobody's.</summary>
+    /// <summary>Returns the node that owns the file, or null.</summary>
     public string? NodeOf(string path) =>
         new[] { "a", "b" }.FirstOrDefault(node => path.StartsWith(Path.Combine(Root, node) + "/", StringComparison.Ordinal));
 
-    /// <summary>When a step was.</summary>
     public long TimeOf(int step) => Log.StepTimes[step];
 }

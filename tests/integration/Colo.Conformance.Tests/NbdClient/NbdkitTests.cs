@@ -37,7 +37,7 @@ public class NbdkitTests
     [InlineData("EINVAL", BlockStatus.InvalidArgument)]
     [InlineData("ENOSPC", BlockStatus.NoSpace)]
     [InlineData("ESHUTDOWN", BlockStatus.Shutdown)]
-    public async Task Each_failing_request_tells_its_error(string error, BlockStatus status)
+    public async Task Each_failing_request_reports_its_error(string error, BlockStatus status)
     {
         await using RealServer server = await RealServer.NbdkitAsync("--filter=error", "memory", "8M", $"error={error}", "error-rate=100%");
         await using NbdClientDevice client = await server.ConnectAsync();
@@ -119,7 +119,7 @@ public class NbdkitTests
     }
 
     [Fact]
-    public async Task Extents_of_a_sparse_disk_are_told_exactly()
+    public async Task Extents_of_a_sparse_disk_are_reported_exactly()
     {
         await using RealServer server = await RealServer.NbdkitAsync("data", "@1048576 1*65536 @4194304 2*32768", "size=8M");
         await using NbdClientDevice client = await server.ConnectAsync();
@@ -226,7 +226,7 @@ public class NbdkitTests
     }
 
     [Fact]
-    public async Task DISC_lets_a_server_end_in_order()
+    public async Task DISC_lets_a_server_exit_cleanly()
     {
         RealServer server = await RealServer.NbdkitAsync("--filter=exitlast", "memory", "8M");
         await using (server)
@@ -239,7 +239,7 @@ public class NbdkitTests
     }
 
     [Fact]
-    public async Task A_server_that_dies_fails_every_pending_request_at_once_without_a_reconnect_policy()
+    public async Task A_server_that_dies_fails_every_pending_request_at_once()
     {
         await using RealServer server = await RealServer.NbdkitAsync("--filter=delay", "memory", "8M", "delay-write=60");
         await using NbdClientDevice client = await server.ConnectAsync();

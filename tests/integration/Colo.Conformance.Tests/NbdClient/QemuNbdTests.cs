@@ -128,7 +128,7 @@ public class QemuNbdTests
     }
 
     [Fact]
-    public async Task A_full_disk_is_told_to_the_writer()
+    public async Task A_full_disk_is_reported_to_the_writer()
     {
         using TempDirectory directory = new(onTmpfs: true);
         string limited = directory.File("blkdebug.conf");

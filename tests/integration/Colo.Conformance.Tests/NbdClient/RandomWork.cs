@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Conformance.Tests.RealServers;
 
-/// <summary>Random requests, many in flight, against a device; and the content that must be there afterwards.</summary>
+/// <summary>Sends concurrent random requests to a device and tracks the expected content.</summary>
 internal sealed class RandomWork(int seed, int lengthBytes, int alignmentBytes = 1)
 {
     private readonly Random random = new(seed);

@@ -25,7 +25,7 @@ internal sealed class RealServer : IAsyncDisposable
 
     public static Task<RealServer> NbdkitAsync(params string[] arguments) => NbdkitAtAsync(null, arguments);
 
-    /// <param name="socket">Where to listen; null: a socket of its own.</param>
+    /// <param name="socket">The socket to listen on. Null creates a new one.</param>
     public static Task<RealServer> NbdkitAtAsync(string? socket, params string[] arguments) => StartAsync(
         "nbdkit", socket, (path, pidFile) => ["-f", "-v", "-U", path, "-P", pidFile, .. arguments]);
 
@@ -40,7 +40,7 @@ internal sealed class RealServer : IAsyncDisposable
     public static Task<RealServer> QemuNbdOnTcpAsync(params string[] arguments) => StartOnTcpAsync(
         "qemu-nbd", (port, pidFile) => ["-t", "-e", "8", "-b", "127.0.0.1", "-p", port, $"--pid-file={pidFile}", .. arguments]);
 
-    /// <summary>SIGKILL, and the socket it leaves removed.</summary>
+    /// <summary>Sends SIGKILL and removes the socket.</summary>
     public async Task KillAsync()
     {
         tool.Process.Kill();
@@ -48,7 +48,7 @@ internal sealed class RealServer : IAsyncDisposable
         File.Delete(Endpoint.UnixPath!);
     }
 
-    /// <summary>SIGTERM: it closes its image in order.</summary>
+    /// <summary>Sends SIGTERM, so that the server closes its image cleanly.</summary>
     public async Task StopAsync()
     {
         (await Tool.RunAsync("kill", "-TERM", tool.Pid.ToString(CultureInfo.InvariantCulture))).EnsureSuccess();

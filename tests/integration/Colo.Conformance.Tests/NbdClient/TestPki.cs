@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Conformance.Tests.RealServers;
 
-/// <summary>A certificate authority of one test's own, in the files that QEMU, nbdkit and libnbd look for.</summary>
+/// <summary>A test CA, in the files that QEMU, nbdkit and libnbd expect.</summary>
 internal sealed class TestPki : IDisposable
 {
     private readonly TempDirectory directory = new();

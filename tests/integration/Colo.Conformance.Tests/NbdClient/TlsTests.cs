@@ -112,7 +112,7 @@ public class TlsTests
     }
 
     [Fact]
-    public async Task A_plain_server_is_not_used_where_TLS_was_asked_for()
+    public async Task A_plain_server_is_rejected_if_TLS_is_required()
     {
         using TestPki pki = new();
         await using RealServer server = await RealServer.NbdkitAsync("memory", "8M");

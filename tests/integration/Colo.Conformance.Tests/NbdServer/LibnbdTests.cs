@@ -153,7 +153,7 @@ public sealed class LibnbdTests
         (await NbdshAsync(served, script)).EnsureSuccess();
     }
 
-    /// <summary>As the nbdsh script does it, but with the system's python whatever stands first on the path.</summary>
+    /// <summary>Runs nbdsh with the system's Python, regardless of PATH.</summary>
     private static async Task<ToolResult> NbdshAsync(ServedDisk served, string script)
     {
         Dictionary<string, string> environment = new(StringComparer.Ordinal) { ["URI"] = served.Uri };

@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Conformance.Tests.ServerSide;
 
-/// <summary>A plain file as a disk, by the base library alone; zeroes and discards write zero bytes.</summary>
+/// <summary>A plain file as a disk, without our own file code. Zeroes and discards write zero bytes.</summary>
 internal sealed class RandomAccessDisk : IBlockDevice
 {
     private static readonly byte[] Zeroes = new byte[1 << 20];

@@ -23,7 +23,7 @@ internal sealed class ServedDisk : IAsyncDisposable
 
     public NbdExport Export { get; }
 
-    /// <summary>As libnbd and qemu spell it.</summary>
+    /// <summary>In the syntax of libnbd and QEMU.</summary>
     public string Uri => $"nbd+unix:///{Export.Name}?socket={Socket}";
 
     public static async Task<ServedDisk> StartAsync(NbdExport export, NbdServerTls? tls = null)

@@ -6,19 +6,19 @@ using Colo.Testing;
 
 namespace Colo.Conformance.Tests.ServerSide;
 
-/// <summary>A client whose machine vanishes: a network namespace of its own, whose link goes down. Not even its kernel answers any more.</summary>
+/// <summary>A client's machine vanishes: the link of its network namespace goes down, so not even its kernel answers.</summary>
 public sealed class SilentPeerTests : IAsyncLifetime
 {
     private readonly string name = "cs" + RandomNumberGenerator.GetHexString(6, lowercase: true);
 
-    // 198.18.0.0/15 is for benchmarks of networks (RFC 2544): nobody's LAN.
+    // RFC 2544 reserves 198.18.0.0/15 for benchmarks, so no LAN uses it.
     private readonly string subnet = string.Create(CultureInfo.InvariantCulture, $"198.19.{RandomNumberGenerator.GetInt32(1, 255)}");
 
     private string Host => subnet + ".1";
 
     public async ValueTask InitializeAsync()
     {
-        Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces take root");
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "network namespaces need root");
         await IpAsync("netns", "add", name);
         await IpAsync("link", "add", name, "type", "veth", "peer", "name", "there", "netns", name);
         await IpAsync("addr", "add", Host + "/24", "dev", name);
@@ -28,7 +28,7 @@ public sealed class SilentPeerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_client_whose_machine_vanishes_is_cut_and_others_are_served_on()
+    public async Task Only_the_client_whose_machine_vanishes_is_disconnected()
     {
         MemoryDisk disk = new(1 << 20);
         NbdServerOptions options = new()
@@ -70,7 +70,7 @@ public sealed class SilentPeerTests : IAsyncLifetime
             """)]);
         await ReadyAsync(first);
 
-        // Only the way from the client is cut: its kernel keeps what it sends, and goes on trying after the client is dead.
+        // Cut only the direction from the client. Its kernel keeps retransmitting after the client has died.
         await IpAsync("-n", name, "neigh", "replace", Host, "dev", "there", "lladdr", "02:00:00:00:00:01", "nud", "permanent");
         await first.Process.StandardInput.WriteLineAsync();
         await Eventually.TrueAsync(() => first.Output.Contains("sent", StringComparison.Ordinal), "the client has written");
@@ -85,7 +85,7 @@ public sealed class SilentPeerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_client_that_lives_is_served_on_when_others_come()
+    public async Task A_live_client_stays_connected_when_others_connect()
     {
         await using NbdServer server = new(
             new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] }, new NbdExportTable(new NbdExport("disk", new MemoryDisk(1 << 20))));
@@ -140,10 +140,10 @@ public sealed class SilentPeerTests : IAsyncLifetime
         await Tool.RunAsync("ip", "netns", "del", name);
     }
 
-    /// <summary>Reads, says so, and then waits without a word for longer than any test.</summary>
+    /// <summary>Reads once, prints "ready" and stays idle.</summary>
     private const string Script = "import time\nh.pread(512, 0)\nprint('ready', flush=True)\ntime.sleep(600)";
 
-    /// <summary>nbdsh, but with the system's python whatever stands first on the path.</summary>
+    /// <summary>Runs nbdsh with the system's Python, regardless of PATH.</summary>
     private static string[] Client(string uri, string script = Script) =>
         ["/usr/bin/python3", "-c", $"import nbd\nuri = '{uri}'\nh = nbd.NBD()\nh.connect_uri(uri)\n{script}"];
 

@@ -4,7 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Conformance.Tests.ServerSide;
 
-/// <summary>Certificates made by GnuTLS' certtool, as QEMU's documentation tells people to; clients of libnbd and QEMU.</summary>
+/// <summary>TLS with libnbd and QEMU as clients. certtool creates the certificates, as in QEMU's documentation.</summary>
 public sealed class TlsTests
 {
     private const long Size = 64 << 20;
@@ -35,7 +35,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Plaintext_and_foreign_certificates_are_turned_away()
+    public async Task Plaintext_and_foreign_certificates_are_rejected()
     {
         using TempDirectory pki = new();
         using TempDirectory foreign = new();
@@ -49,7 +49,7 @@ public sealed class TlsTests
         plain.ExitCode.ShouldNotBe(0);
         plain.Error.ShouldContain("TLS");
 
-        // The foreign client believes our server, and shows a certificate that our server must not believe.
+        // The foreign client trusts our server, but presents a certificate that our server must reject.
         File.Copy(pki.File("ca-cert.pem"), foreign.File("ca-cert.pem"), overwrite: true);
         (await Tool.RunAsync("nbdinfo", $"nbds://localhost:{port}/disk?tls-certificates={foreign.Path}")).ExitCode.ShouldNotBe(0);
     }

@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Conformance.Tests.Qcow2;
 
-/// <summary>Images from elsewhere: read whatever their layout, never written.</summary>
+/// <summary>We read foreign images in any layout and never write them.</summary>
 public sealed class WrittenByQemuTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);

@@ -65,7 +65,7 @@ internal sealed class ColoPrimarySide : IPrimarySide
         await disk.DisposeAsync();
     }
 
-    /// <summary>A link to a peer that cannot carry checkpoints on its connection: the primary drains, then the peer is told aside.</summary>
+    /// <summary>A link that cannot carry checkpoints. The primary drains its writes, then notifies the peer separately.</summary>
     private sealed class DrainedLink(NbdClientDevice device, Func<Task> checkpoint) : ForwardingBlockDevice(device), IReplicationLink
     {
         public string PeerNode => "second";

@@ -3,7 +3,7 @@ using Colo.Replication;
 
 namespace Colo.Conformance.Tests.QemuReplication;
 
-/// <summary>Terms that last as long as the test.</summary>
+/// <summary>Keeps terms in memory.</summary>
 internal sealed class MemoryTermStore : ITermStore
 {
     private Term term = Term.None;
@@ -17,7 +17,7 @@ internal sealed class MemoryTermStore : ITermStore
     }
 }
 
-/// <summary>A judge in memory: compare-and-swap and nothing else.</summary>
+/// <summary>An in-memory arbiter that only does compare-and-swap.</summary>
 internal sealed class MemoryArbiter(VolumeRecord first) : IArbiter
 {
     private readonly Lock guard = new();

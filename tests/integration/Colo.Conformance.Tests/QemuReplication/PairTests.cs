@@ -5,8 +5,7 @@ using Colo.Testing.Qemu;
 namespace Colo.Conformance.Tests.QemuReplication;
 
 /// <summary>
-/// The same claims for every pair of primary and secondary: QEMU's replication driver and ours are interchangeable. QEMU with QEMU
-/// is the reference: where that fails, the harness is at fault.
+/// QEMU's replication driver and ours are interchangeable. QEMU with QEMU is the reference. If that pair fails, the test is wrong.
 /// </summary>
 public sealed class PairTests : IDisposable
 {
@@ -14,17 +13,17 @@ public sealed class PairTests : IDisposable
 
     private readonly TempDirectory directory = new(onTmpfs: true);
 
-    public static TheoryData<Maker, Maker> Pairs => new()
+    public static TheoryData<Implementation, Implementation> Pairs => new()
     {
-        { Maker.Qemu, Maker.Qemu },
-        { Maker.Qemu, Maker.Colo },
-        { Maker.Colo, Maker.Qemu },
-        { Maker.Colo, Maker.Colo },
+        { Implementation.Qemu, Implementation.Qemu },
+        { Implementation.Qemu, Implementation.Colo },
+        { Implementation.Colo, Implementation.Qemu },
+        { Implementation.Colo, Implementation.Colo },
     };
 
     [Theory]
     [MemberData(nameof(Pairs))]
-    public async Task The_view_is_the_disk_of_the_last_checkpoint(Maker primaryMaker, Maker secondaryMaker)
+    public async Task The_view_is_the_disk_of_the_last_checkpoint(Implementation primaryMaker, Implementation secondaryMaker)
     {
         (IPrimarySide primary, ISecondarySide secondary, RandomGuest guest) = await StartAsync(primaryMaker, secondaryMaker);
         await using IPrimarySide ownedPrimary = primary;
@@ -46,7 +45,7 @@ public sealed class PairTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Pairs))]
-    public async Task Both_disks_hold_every_write_whether_checkpointed_or_not(Maker primaryMaker, Maker secondaryMaker)
+    public async Task Both_disks_hold_every_write_whether_checkpointed_or_not(Implementation primaryMaker, Implementation secondaryMaker)
     {
         (IPrimarySide primary, ISecondarySide secondary, RandomGuest guest) = await StartAsync(primaryMaker, secondaryMaker);
         await using IPrimarySide ownedPrimary = primary;
@@ -65,7 +64,7 @@ public sealed class PairTests : IDisposable
     [Theory]
     [MemberData(nameof(Pairs))]
     public async Task Failover_to_the_last_checkpoint_undoes_what_came_after_and_keeps_the_secondary_guests_writes(
-        Maker primaryMaker, Maker secondaryMaker)
+        Implementation primaryMaker, Implementation secondaryMaker)
     {
         (IPrimarySide primary, ISecondarySide secondary, RandomGuest guest) = await StartAsync(primaryMaker, secondaryMaker);
         await using IPrimarySide ownedPrimary = primary;
@@ -89,7 +88,7 @@ public sealed class PairTests : IDisposable
     [Fact]
     public async Task Our_checkpoint_fails_and_says_why_once_a_QEMU_secondary_is_dead()
     {
-        (IPrimarySide primary, ISecondarySide secondary, RandomGuest guest) = await StartAsync(Maker.Colo, Maker.Qemu);
+        (IPrimarySide primary, ISecondarySide secondary, RandomGuest guest) = await StartAsync(Implementation.Colo, Implementation.Qemu);
         await using IPrimarySide ownedPrimary = primary;
         await guest.WriteAsync(5);
         await primary.CheckpointAsync();
@@ -104,12 +103,12 @@ public sealed class PairTests : IDisposable
 
     public void Dispose() => directory.Dispose();
 
-    private async Task<(IPrimarySide Primary, ISecondarySide Secondary, RandomGuest Guest)> StartAsync(Maker primaryMaker, Maker secondaryMaker)
+    private async Task<(IPrimarySide Primary, ISecondarySide Secondary, RandomGuest Guest)> StartAsync(Implementation primaryMaker, Implementation secondaryMaker)
     {
-        ISecondarySide secondary = secondaryMaker == Maker.Qemu
+        ISecondarySide secondary = secondaryMaker == Implementation.Qemu
             ? new QemuSecondarySide(await QemuSecondary.LaunchAsync(directory.Path, Length))
             : await ColoSecondarySide.LaunchAsync(directory, Length);
-        IPrimarySide primary = primaryMaker == Maker.Qemu
+        IPrimarySide primary = primaryMaker == Implementation.Qemu
             ? new QemuPrimarySide(await QemuPrimary.LaunchAsync(directory.Path, Length))
             : await ColoPrimarySide.LaunchAsync(directory, Length);
         await secondary.StartAsync();
@@ -117,7 +116,7 @@ public sealed class PairTests : IDisposable
         return (primary, secondary, new RandomGuest(primary.NbdSocket, primary.Export, Length, seed: 20260));
     }
 
-    /// <summary>Names the first difference: sixteen megabytes in a message help nobody.</summary>
+    /// <summary>Reports only the first difference.</summary>
     private static void Same(byte[] actual, byte[] expected, string what)
     {
         actual.Length.ShouldBe(expected.Length, what);

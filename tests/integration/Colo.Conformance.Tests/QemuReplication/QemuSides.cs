@@ -18,7 +18,7 @@ internal sealed class QemuPrimarySide(QemuPrimary primary) : IPrimarySide
         return primary.StartAsync(secondary.NbdSocket, secondary.ForwardExport);
     }
 
-    /// <summary>As QEMU's COLO does it: its own part, then the message to the other side.</summary>
+    /// <summary>Like QEMU's COLO, takes the local checkpoint first and then notifies the secondary.</summary>
     public async Task CheckpointAsync()
     {
         await primary.CheckpointAsync();

@@ -1,7 +1,7 @@
 namespace Colo.Conformance.Tests.QemuReplication;
 
-/// <summary>Whose implementation stands on one side of a replicating pair.</summary>
-public enum Maker
+/// <summary>The implementation on one side of a pair.</summary>
+public enum Implementation
 {
     Qemu,
     Colo,
@@ -22,7 +22,7 @@ internal interface IPrimarySide : IAsyncDisposable
     /// <summary>A checkpoint on both sides; the guest writes nothing meanwhile.</summary>
     Task CheckpointAsync();
 
-    /// <summary>An orderly end, after which the disk's file can be read.</summary>
+    /// <summary>Shuts down cleanly, so that the disk's file can be read.</summary>
     Task CloseAsync();
 }
 
@@ -39,17 +39,17 @@ internal interface ISecondarySide : IAsyncDisposable
     /// <summary>What the secondary VM sees.</summary>
     string ViewExport { get; }
 
-    /// <summary>What the VM uses once it was failed over to.</summary>
+    /// <summary>The export that the VM uses after a failover.</summary>
     string PromotedExport { get; }
 
     Task StartAsync();
 
-    /// <summary>This side's part alone.</summary>
+    /// <summary>Takes a checkpoint on this side only.</summary>
     Task CheckpointAsync();
 
-    /// <summary>To the last checkpoint; ends when the view has been committed into the disk.</summary>
+    /// <summary>Fails over to the last checkpoint and waits for the commit.</summary>
     Task FailoverAsync();
 
-    /// <summary>An orderly end, after which the disk's file can be read.</summary>
+    /// <summary>Shuts down cleanly, so that the disk's file can be read.</summary>
     Task CloseAsync();
 }

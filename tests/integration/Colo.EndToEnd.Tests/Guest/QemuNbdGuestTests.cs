@@ -3,7 +3,7 @@ using Colo.Testing.Qemu;
 
 namespace Colo.EndToEnd.Tests.Guest;
 
-/// <summary>The guest against QEMU's own NBD server: where this fails the guest is at fault, not our server.</summary>
+/// <summary>Runs the guest on qemu-nbd. If this fails, the test setup is wrong, not our server.</summary>
 public sealed class QemuNbdGuestTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);

@@ -1,6 +1,5 @@
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
-/// <summary>What a round does to the agents.</summary>
 internal enum KillKind
 {
     Primary,
@@ -12,7 +11,7 @@ internal enum KillKind
     /// <summary>Either of them, while checkpoints follow each other.</summary>
     DuringCheckpoint,
 
-    /// <summary>The secondary, and while it is being filled again either of them.</summary>
+    /// <summary>The secondary, and then either agent during the resync.</summary>
     DuringResync,
 
     /// <summary>The primary, and its successor as soon as the record names it.</summary>

@@ -4,12 +4,11 @@ using Colo.Testing;
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
 /// <summary>
-/// One round from Protected to Protected: kill under load, look at what the dead left, let the writer go on at whoever may serve, read
-/// everything back, bring the dead home.
+/// One round: kill under load, check the buffers, wait for writes to resume, read everything back, restart the killed agents.
 /// </summary>
 internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillReport report, Random random)
 {
-    /// <summary>Answers before a kill and after it: enough that all workers have written on both sides of it.</summary>
+    /// <summary>Number of writes before and after a kill. It is enough for all workers to take part.</summary>
     private const int Load = 200;
 
     private readonly HashSet<string> dead = new(StringComparer.Ordinal);
@@ -17,20 +16,20 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
     public async Task RunAsync(KillKind kind, Func<Task<int>> verify)
     {
         await writer.WaitForWritesAsync(Load);
-        await MomentAsync(150);
+        await RandomDelayAsync(150);
         await KillAsync(kind);
         foreach (string node in dead)
         {
-            report.Images += await DeadImages.CheckAsync(nodes, node);
+            report.Images += await KilledAgentImages.CheckAsync(nodes, node);
         }
 
-        // An impatient supervisor: the agent is back before, or while, the other takes over.
+        // Sometimes restart the agent before or during the failover.
         if (random.Next(3) == 0)
         {
             await StartOneOfAsync([.. dead]);
         }
 
-        await writer.WaitForWritesAsync(Load, meanwhile: LetSomebodyServeAsync);
+        await writer.WaitForWritesAsync(Load, meanwhile: RestartIfUnservedAsync);
         report.Slots += await verify();
         while (dead.Count > 0)
         {
@@ -54,7 +53,7 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
                 break;
             case KillKind.Both:
                 await KillAsync(kind, either);
-                await MomentAsync(300);
+                await RandomDelayAsync(300);
                 await KillAsync(kind, Other(before, either));
                 break;
             case KillKind.DuringCheckpoint:
@@ -66,7 +65,7 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
             case KillKind.RightAfterFailover:
                 await KillAsync(kind, before.Primary);
                 await UntilRecordAsync(record => record.Term > before.Term, "the record names a successor");
-                await MomentAsync(150);
+                await RandomDelayAsync(150);
                 await KillAsync(kind, nodes.Record.Primary);
                 break;
             default:
@@ -86,7 +85,7 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
 
         async Task AfterAMomentAsync()
         {
-            await MomentAsync(200);
+            await RandomDelayAsync(200);
             await KillAsync(KillKind.DuringCheckpoint, node);
         }
     }
@@ -94,23 +93,23 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
     private async Task KillDuringResyncAsync(VolumeRecord before)
     {
         await KillAsync(KillKind.DuringResync, before.Secondary);
-        await UntilRecordAsync(record => record.SecondaryState == SecondaryState.Stale, "the primary goes on alone");
+        await UntilRecordAsync(record => record.SecondaryState == SecondaryState.Stale, "the primary is degraded");
         await StartOneOfAsync([before.Secondary]);
-        await UntilRecordAsync(record => record.SecondaryState is SecondaryState.Syncing or SecondaryState.InSync, "it is being filled");
-        await MomentAsync(500);
+        await UntilRecordAsync(record => record.SecondaryState is SecondaryState.Syncing or SecondaryState.InSync, "the resync has started");
+        await RandomDelayAsync(500);
         VolumeRecord now = nodes.Record;
         report.Resyncing += now.SecondaryState == SecondaryState.Syncing ? 1 : 0;
         await KillAsync(KillKind.DuringResync, random.Next(2) == 0 ? now.Primary : now.Secondary);
     }
 
-    /// <summary>Where nobody alive may serve by the record, somebody has to be started. Either one where either would do.</summary>
-    private async Task LetSomebodyServeAsync()
+    /// <summary>Restarts an agent if the record allows no running node to serve.</summary>
+    private async Task RestartIfUnservedAsync()
     {
         VolumeRecord record = nodes.Record;
         bool successor = record.SecondaryState == SecondaryState.InSync;
         if (dead.Contains(record.Primary) && (!successor || dead.Contains(record.Secondary)))
         {
-            // The stale one first where both are down: it must not serve.
+            // If both are down, the stale one may start first. It must not serve.
             string[] choice = dead.Contains(record.Secondary) ? [record.Primary, record.Secondary] : [record.Primary];
             await StartOneOfAsync(choice);
         }
@@ -132,7 +131,7 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
 
     private async Task UntilRecordAsync(Func<VolumeRecord, bool> wanted, string what)
     {
-        // Finer than Eventually: the moment matters here.
+        // Poll faster than Eventually does, because the timing matters.
         using CancellationTokenSource limit = new(TimeSpan.FromSeconds(60));
         while (!wanted(nodes.Record))
         {
@@ -141,7 +140,7 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
         }
     }
 
-    private Task MomentAsync(int longestMilliseconds) => Task.Delay(TimeSpan.FromMilliseconds(random.Next(longestMilliseconds)));
+    private Task RandomDelayAsync(int longestMilliseconds) => Task.Delay(TimeSpan.FromMilliseconds(random.Next(longestMilliseconds)));
 
     private static string Other(VolumeRecord record, string node) => node == record.Primary ? record.Secondary : record.Primary;
 }

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
-/// <summary>What was done, so that a green run can be told from an idle one.</summary>
+/// <summary>Counts what the run did, to show that it tested something.</summary>
 internal sealed class SigkillReport
 {
     private readonly SortedDictionary<KillKind, (int OfPrimary, int OfSecondary)> kills = [];

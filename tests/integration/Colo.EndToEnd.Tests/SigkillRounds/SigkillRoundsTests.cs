@@ -27,7 +27,7 @@ public sealed class SigkillRoundsTests : IDisposable
     [Fact]
     public async Task Nothing_acknowledged_is_lost_and_images_are_clean_whoever_is_killed_and_when()
     {
-        // The resync is slowed, so that kills hit it; the checkpoints come often, so that pairs of images come and go.
+        // The resync is throttled so that kills hit it. Frequent checkpoints keep replacing the buffers.
         await using ColoLocal colo = await ColoLocal.UpAsync(
             directory.File("colo"),
             DiskBytes,
@@ -61,7 +61,7 @@ public sealed class SigkillRoundsTests : IDisposable
 
             await CompareAsync(nodes, writer);
             report.Resyncs = nodes.Resyncs();
-            report.Resyncs.Count(resync => resync.Mode == "Full").ShouldBe(1, "the first copy onto a new secondary; all others by the map");
+            report.Resyncs.Count(resync => resync.Mode == "Full").ShouldBe(1, "only the first resync copies everything");
             report.Resyncs.Count(resync => resync.Mode == "Bitmap").ShouldBeGreaterThan(0);
         }
         catch (Exception e)
@@ -81,7 +81,7 @@ public sealed class SigkillRoundsTests : IDisposable
     private bool GoesOn(TimeSpan elapsed) =>
         Number("COLO_KILL_ROUNDS") is { } rounds ? report.Rounds < rounds : report.Rounds < firstTurns.Length || elapsed < Budget;
 
-    /// <summary>Each kind once, in an order of the seed's; then whatever comes.</summary>
+    /// <summary>Returns each kind once in random order, then random kinds.</summary>
     private KillKind NextKind(Random random)
     {
         if (report.Rounds == 0)
@@ -92,7 +92,7 @@ public sealed class SigkillRoundsTests : IDisposable
         return report.Rounds < firstTurns.Length ? firstTurns[report.Rounds] : firstTurns[random.Next(firstTurns.Length)];
     }
 
-    /// <summary>Reads all of the disk with a client that nobody here wrote.</summary>
+    /// <summary>Reads the whole disk with an independent client.</summary>
     private async Task<int> VerifyAsync(ColoLocal colo, GuestWriter writer)
     {
         await writer.PauseAsync();

@@ -7,11 +7,11 @@ using Colo.Testing.Local;
 
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
-/// <summary>The two agent processes and the control loop of one `coloctl local` installation, without the cost of a command a step.</summary>
+/// <summary>Controls the agents of a `coloctl local` installation directly, which is faster than running commands.</summary>
 internal sealed partial class TwoNodes
 {
-    /// <summary>A hang detector, as the writer's.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+    /// <summary>Only detects hangs.</summary>
+    private static readonly TimeSpan HangTimeout = TimeSpan.FromSeconds(90);
 
     private readonly LocalLayout layout;
     private readonly LocalState state;
@@ -30,7 +30,7 @@ internal sealed partial class TwoNodes
 
     public string Uid => volume.Uid;
 
-    /// <summary>Who may write, as the arbiter has it.</summary>
+    /// <summary>The arbiter's current record.</summary>
     public VolumeRecord Record => record.Read().ShouldNotBeNull();
 
     public string Disk(string node) => Path.Combine(layout.Pool(node, volume.Manifest.Spec.StoragePool), Uid, "disk.raw");
@@ -38,7 +38,7 @@ internal sealed partial class TwoNodes
     public string Buffers(string node) => Path.Combine(layout.AgentMemoryBuffers(node), node, Uid);
 
     /// <summary>SIGKILL; returns when the process is gone.</summary>
-    public async Task KillAsync(string node) => (await Agent(node).KillAsync(CancellationToken.None)).ShouldBeTrue($"{node}'s agent had ended by itself");
+    public async Task KillAsync(string node) => (await Agent(node).KillAsync(CancellationToken.None)).ShouldBeTrue($"{node}'s agent had exited unexpectedly");
 
     public async Task StartAsync(string node)
     {
@@ -52,26 +52,26 @@ internal sealed partial class TwoNodes
     public async Task<ReplicatedVolumeStatus> StatusAsync() =>
         (await control.AskAsync(new ControlRequest("status"), CancellationToken.None)).Volumes.Single().Volume.Status!;
 
-    /// <summary>And nothing is being copied: after a restart in sync, what was in flight is made equal behind the guest's back.</summary>
+    /// <summary>Also waits for the background resync of the writes that were in flight at a restart.</summary>
     public async Task UntilProtectedAsync()
     {
-        using CancellationTokenSource limit = new(Patience);
+        using CancellationTokenSource limit = new(HangTimeout);
         ReplicatedVolumeStatus status;
         while ((status = await StatusAsync()) is not { Phase: VolumePhase.Protected, Resync: null }
             || Record.SecondaryState != Contracts.SecondaryState.InSync)
         {
-            limit.IsCancellationRequested.ShouldBeFalse($"still {status.Phase} after {Patience}: {status.Message}; {Record}");
+            limit.IsCancellationRequested.ShouldBeFalse($"still {status.Phase} after {HangTimeout}: {status.Message}; {Record}");
             await Task.Delay(TimeSpan.FromMilliseconds(30));
         }
     }
 
-    /// <summary>The completed resyncs of both nodes, as their agents' logs tell of them: mode and bytes copied.</summary>
+    /// <summary>Returns mode and size of each completed resync, from the agents' logs.</summary>
     public IReadOnlyList<(string Mode, long Bytes)> Resyncs() =>
         [.. from node in state.Nodes
             from Match told in CompletedResync().Matches(File.ReadAllText(layout.AgentLog(node)))
             select (told.Groups[1].Value, long.Parse(told.Groups[2].ValueSpan, CultureInfo.InvariantCulture))];
 
-    /// <summary>What everybody said lately; kept for whoever has to explain a failure.</summary>
+    /// <summary>Keeps the logs for diagnosing a failure.</summary>
     public void SaveLogs(string directory)
     {
         Directory.CreateDirectory(directory);

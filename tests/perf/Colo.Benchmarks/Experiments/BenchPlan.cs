@@ -1,6 +1,6 @@
 namespace Colo.Benchmarks.Experiments;
 
-/// <summary>How much is measured: the same experiments, in a few minutes or thoroughly.</summary>
+/// <summary>Sizes and durations of a quick or a full run.</summary>
 internal sealed record BenchPlan(
     string Name,
     int Rounds,
@@ -19,11 +19,11 @@ internal sealed record BenchPlan(
         new("full", 5, 3, 512 * Mebibyte, 3, true, 5, [Mebibyte, 16 * Mebibyte, 64 * Mebibyte, 256 * Mebibyte, 1024 * Mebibyte]);
 }
 
-/// <summary>Where the disks lie while they are measured.</summary>
+/// <summary>The storage that holds the disks.</summary>
 internal sealed record Medium(string Name, string Root)
 {
     public static Medium Tmpfs { get; } = new("tmpfs", "/dev/shm");
 
-    /// <summary>Under the build's own folder, not /tmp: that may be a tmpfs.</summary>
+    /// <summary>Not under /tmp, which may be a tmpfs.</summary>
     public static Medium Disk { get; } = new("disk", Path.GetFullPath("artifacts"));
 }

@@ -5,12 +5,12 @@ using Colo.Benchmarks.Stacks;
 namespace Colo.Benchmarks.Experiments;
 
 /// <summary>
-/// How long a checkpoint takes, and how long a write around it takes at most, for buffers of several sizes. A stack that needs its
-/// guest stopped meanwhile has it stopped; the guest's next write then carries that time.
+/// Measures a checkpoint and the longest write during it, for several buffer sizes. If a stack needs its guest stopped, that pause counts
+/// towards the next write.
 /// </summary>
 internal static class CheckpointPause
 {
-    /// <summary>Of each size, to take a median of.</summary>
+    /// <summary>Measurements per buffer size. The median is reported.</summary>
     private const int Repeats = 3;
 
     public static async Task<IReadOnlyList<PauseResult>> RunAsync(

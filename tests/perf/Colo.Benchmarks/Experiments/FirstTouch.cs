@@ -5,17 +5,15 @@ using Colo.Benchmarks.Stacks;
 namespace Colo.Benchmarks.Experiments;
 
 /// <summary>
-/// What copy-before-write costs: right after a checkpoint each 4 KiB write meets its grain for the first time in the epoch, and
-/// the secondary must save the old content. Counted: rate, how much the buffer grows for each byte written, and how much all
-/// servers move through files (local write, secondary write, copy read and written, metadata).
+/// Measures copy-before-write, which each first write to a grain triggers after a checkpoint. Reports the rate, the buffer's growth and the
+/// servers' file I/O per byte written.
 /// </summary>
 internal static class FirstTouch
 {
     public static async Task<IReadOnlyList<FirstTouchResult>> RunAsync(
         IReadOnlyList<StackRecipe<IReplicatedStack>> recipes, Medium medium, BenchPlan plan, Action<string> progress)
     {
-        // Few writes spread over much disk, as a guest's random writes are between two checkpoints: whoever copies in units larger
-        // than the write pays for all of the unit.
+        // Spread few writes over a large disk, so that copying more than was written shows its full cost.
         long diskBytes = plan.DiskBytes * 4;
         long bytes = diskBytes / 32;
         using Workspace workspace = new(medium);

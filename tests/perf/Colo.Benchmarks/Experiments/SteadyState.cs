@@ -5,8 +5,7 @@ using Colo.Benchmarks.Stacks;
 namespace Colo.Benchmarks.Experiments;
 
 /// <summary>
-/// The jobs on filled disks, stack beside stack in one run: in each round every job meets every stack in turn, in changing order,
-/// so that whatever else the machine does hits all alike. The figure is the median of the rounds.
+/// Runs each job on each stack in changing order, so that background load affects all alike. Reports the median of the rounds.
 /// </summary>
 internal static class SteadyState
 {

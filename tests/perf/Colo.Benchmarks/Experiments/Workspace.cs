@@ -2,10 +2,7 @@ using Colo.Benchmarks.Stacks;
 
 namespace Colo.Benchmarks.Experiments;
 
-/// <summary>
-/// A directory on a medium for one experiment's disks, and one in memory for its buffers; both are gone at the end. The name is short:
-/// unix sockets lie in it.
-/// </summary>
+/// <summary>Temporary directories for an experiment's disks and buffers. The names are short, because they contain unix sockets.</summary>
 internal sealed class Workspace : IDisposable
 {
     private readonly string path;

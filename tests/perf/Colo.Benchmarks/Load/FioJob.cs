@@ -1,11 +1,6 @@
 namespace Colo.Benchmarks.Load;
 
-/// <summary>One shape of load, as fio names its parts.</summary>
-/// <param name="Name">As printed and stored.</param>
-/// <param name="ReadWrite">fio's rw=.</param>
-/// <param name="BlockBytes">Bytes of each request.</param>
-/// <param name="Depth">Requests in flight.</param>
-/// <param name="IsThroughput">Reported in MiB/s rather than requests a second.</param>
+/// <summary>An fio job. A throughput job is reported in MiB/s, any other in IOPS.</summary>
 internal sealed record FioJob(string Name, string ReadWrite, int BlockBytes, int Depth, bool IsThroughput = false)
 {
     public static IReadOnlyList<FioJob> All { get; } =

@@ -1,6 +1,6 @@
 namespace Colo.Benchmarks.Load;
 
-/// <summary>The middle of several runs, figure by figure.</summary>
+/// <summary>The median of several runs, field by field.</summary>
 internal static class Median
 {
     public static double Of(IEnumerable<double> values)

@@ -5,10 +5,7 @@ using Colo.Nbd.Client;
 
 namespace Colo.Benchmarks.Load;
 
-/// <summary>
-/// A guest of the simplest kind: one 4 KiB write after the other to the disk's first blocks, each one's time kept, until disposed.
-/// Shows how long a checkpoint holds a write up.
-/// </summary>
+/// <summary>Sends one 4 KiB write after the other and records their latencies, to show how long a checkpoint delays a write.</summary>
 internal sealed class WriteProbe : IAsyncDisposable
 {
     private const int BlockBytes = 4096;
@@ -31,7 +28,7 @@ internal sealed class WriteProbe : IAsyncDisposable
     public static async Task<WriteProbe> StartAsync(NbdTarget target) =>
         new(await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = NbdEndpoint.Unix(target.Socket, target.Export) }));
 
-    /// <summary>Until the stack is warm on this path.</summary>
+    /// <summary>Waits until the stack has warmed up.</summary>
     public async Task SettleAsync()
     {
         while (Snapshot().Length < 200 && !loop.IsCompleted)
@@ -40,9 +37,9 @@ internal sealed class WriteProbe : IAsyncDisposable
         }
     }
 
-    /// <summary>Runs <paramref name="step"/>; returns its time and that of the longest write that was under way at any time of it, in ms.</summary>
+    /// <summary>Returns the duration of <paramref name="step"/> and of the longest write that overlapped it.</summary>
     /// <param name="step">The checkpoint.</param>
-    /// <param name="stopGuest">The guest is stopped before and goes on after: its next write takes as much longer.</param>
+    /// <param name="stopGuest">Pauses the guest during the step. The pause counts towards its next write.</param>
     public async Task<(double StepMilliseconds, double LongestMilliseconds)> AroundAsync(Func<Task> step, bool stopGuest)
     {
         if (stopGuest)
@@ -58,7 +55,7 @@ internal sealed class WriteProbe : IAsyncDisposable
             running.Release();
         }
 
-        // The write that the step held up may end just behind it.
+        // The delayed write may complete just after the step.
         int seen = Snapshot().Length;
         while (Snapshot().Length < seen + 2 && !loop.IsCompleted)
         {

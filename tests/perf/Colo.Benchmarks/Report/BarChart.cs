@@ -4,7 +4,7 @@ using System.Text;
 
 namespace Colo.Benchmarks.Report;
 
-/// <summary>One bar: whose it is, how long, and what is written behind it.</summary>
+/// <summary>A bar with its series, value and label.</summary>
 internal sealed record Bar(string Series, double Value, string Text);
 
 /// <summary>Bars that are compared with each other: the longest of them fills the width.</summary>
@@ -13,7 +13,7 @@ internal sealed record BarGroup(string Label, IReadOnlyList<Bar> Bars);
 /// <summary>Groups under one title. With a common scale bars compare across groups too.</summary>
 internal sealed record BarPanel(string Title, string Note, IReadOnlyList<BarGroup> Groups, bool CommonScale = false);
 
-/// <summary>A picture of horizontal bars, as SVG, readable on light and dark ground.</summary>
+/// <summary>An SVG bar chart that is readable on light and dark backgrounds.</summary>
 internal static class BarChart
 {
     private const int LabelWidth = 170;

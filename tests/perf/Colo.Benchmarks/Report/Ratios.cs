@@ -2,7 +2,7 @@ using Colo.Benchmarks.Stacks;
 
 namespace Colo.Benchmarks.Report;
 
-/// <summary>Ours over each peer, job by job.</summary>
+/// <summary>Divides our result by each peer's, job by job.</summary>
 internal static class Ratios
 {
     public static IReadOnlyList<Ratio> Of(IReadOnlyList<SteadyResult> results)

@@ -6,7 +6,7 @@ namespace Colo.Benchmarks.Report;
 internal sealed record SteadyResult(
     string Group, string Medium, FioJob Job, string Stack, LoadResult Median, IReadOnlyList<LoadResult> Rounds, long PeakRssBytes)
 {
-    /// <summary>What the job is judged by.</summary>
+    /// <summary>The job's main figure.</summary>
     public double Rate => Job.IsThroughput ? Median.MebibytesPerSecond : Median.Iops;
 }
 
@@ -15,7 +15,7 @@ internal sealed record FirstTouchResult(string Medium, string Stack, LoadResult 
 internal sealed record PauseResult(
     string Medium, string Stack, long WrittenBytes, double BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds, double TypicalWriteMilliseconds);
 
-/// <summary>Ours over a peer's, for one job.</summary>
+/// <summary>Our result divided by a peer's.</summary>
 internal sealed record Ratio(string Group, string Medium, string Job, string Peer, double Rate, double CpuPerRequest);
 
 /// <summary>Everything that one run of the benchmark found.</summary>

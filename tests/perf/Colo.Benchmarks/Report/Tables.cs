@@ -3,7 +3,6 @@ using Spectre.Console;
 
 namespace Colo.Benchmarks.Report;
 
-/// <summary>The figures as a person reads them.</summary>
 internal static class Tables
 {
     public static void Print(IAnsiConsole console, BenchReport report)

@@ -3,7 +3,7 @@ using System.Globalization;
 
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>What files take on their medium (st_blocks), holes not counted.</summary>
+/// <summary>The space that files occupy (st_blocks), without holes.</summary>
 internal static class AllocatedBytes
 {
     public static long OfFile(string path) => Du(path);

@@ -6,8 +6,7 @@ using Colo.Testing.Local;
 namespace Colo.Benchmarks.Stacks;
 
 /// <summary>
-/// Ours, as it is used: two agents set up by `coloctl local`, replicating over TCP. Checkpoints are asked for over gRPC, as the
-/// operator does, so that the start of a command line is not measured.
+/// Two agents set up by `coloctl local`, replicating over TCP. Checkpoints use gRPC, so that coloctl's startup is not measured.
 /// </summary>
 internal sealed class ColoReplicatedStack : IReplicatedStack
 {
@@ -36,7 +35,7 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
 
     public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place)
     {
-        // Checkpoints only when the benchmark asks; the buffer lies in memory, as QEMU's does here.
+        // No periodic checkpoints. The buffer is in memory, like QEMU's.
         ColoLocal local = await ColoLocal.UpAsync(place.Directory, place.LengthBytes, string.Create(
             CultureInfo.InvariantCulture,
             $$"""

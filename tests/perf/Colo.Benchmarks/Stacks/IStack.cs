@@ -6,7 +6,7 @@ internal sealed record NbdTarget(string Socket, string Export)
     public string Uri => $"nbd+unix:///{Export}?socket={Socket}";
 }
 
-/// <summary>One or more server processes that serve one disk over NBD, all of them ours to stop.</summary>
+/// <summary>The server processes that serve one disk over NBD.</summary>
 internal interface IStack : IAsyncDisposable
 {
     string Name { get; }
@@ -23,7 +23,7 @@ internal interface IReplicatedStack : IStack
     /// <summary>The guest must be stopped during a checkpoint: QEMU 7.2's secondary aborts when a write meets it.</summary>
     bool NeedsStoppedGuest { get; }
 
-    /// <summary>Both sides; returns when the secondary's view is the primary's disk.</summary>
+    /// <summary>Takes a checkpoint on both sides.</summary>
     Task CheckpointAsync();
 
     /// <summary>Bytes that the secondary's buffers (hidden and active disk) take on their medium now.</summary>

@@ -4,7 +4,7 @@ using Colo.Nbd.Server;
 
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>`serve`: one raw file behind one NBD server until the standard input ends. What the benchmark starts for itself.</summary>
+/// <summary>The internal `serve` command. It serves a raw file over NBD until standard input closes.</summary>
 internal static class ServeCommand
 {
     public const string Name = "serve";

@@ -1,22 +1,17 @@
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>
-/// What a stack is made in: a directory of its own on the medium under test, one in memory for what a secondary buffers (the
-/// default of a ReplicatedVolume), and the disk's length.
-/// </summary>
+/// <summary>A stack's disk directory, its in-memory buffer directory and the disk's size.</summary>
 internal sealed record StackPlace(string Directory, string BufferDirectory, long LengthBytes)
 {
     public string File(string name) => Path.Combine(Directory, name);
 }
 
-/// <summary>How to start a stack.</summary>
 internal sealed record StackRecipe<TStack>(string Name, Func<StackPlace, Task<TStack>> LaunchAsync)
     where TStack : IStack;
 
-/// <summary>The stacks that are compared.</summary>
 internal static class StackRecipes
 {
-    /// <summary>The stack that ratios are of; every other one is a peer.</summary>
+    /// <summary>The numerator of all ratios.</summary>
     public const string Ours = "colo";
 
     public static IReadOnlyList<StackRecipe<IReplicatedStack>> Replicated { get; } =

@@ -27,7 +27,7 @@ internal abstract class ToolStack(string name, RunningTool tool, NbdTarget targe
     }
 }
 
-/// <summary>nbdkit's file plugin: what the machine gives.</summary>
+/// <summary>nbdkit's file plugin, the baseline.</summary>
 internal sealed class NbdkitStack(RunningTool tool, NbdTarget target) : ToolStack("nbdkit", tool, target)
 {
     public static async Task<NbdkitStack> LaunchAsync(StackPlace place)

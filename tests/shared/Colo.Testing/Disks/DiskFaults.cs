@@ -1,18 +1,17 @@
 namespace Colo.Testing.Disks;
 
-/// <summary>How a disk is at the moment: what each request that reaches it meets. What the kernel would answer from its caches (names,
-/// attributes, an open file) meets nothing.</summary>
+/// <summary>The current faults of a disk. They do not affect requests that a real kernel would answer from its caches.</summary>
 internal sealed class DiskFaults : IDisposable
 {
     private readonly ManualResetEventSlim answers = new(initialState: true);
 
-    /// <summary>Every request is answered EIO.</summary>
+    /// <summary>Fails every request with EIO.</summary>
     public bool Fails { get; set; }
 
-    /// <summary>Every flush, and nothing else.</summary>
+    /// <summary>Fails only flushes.</summary>
     public bool FailsFlushes { get; set; }
 
-    /// <summary>Every flush of a file. Those of directories succeed.</summary>
+    /// <summary>Fails flushes of files, but not of directories.</summary>
     public bool FailsFileFlushes { get; set; }
 
     /// <summary>No request is answered.</summary>
@@ -20,7 +19,7 @@ internal sealed class DiskFaults : IDisposable
 
     public void GoOn() => answers.Set();
 
-    /// <returns>0, or the errno that it is answered with.</returns>
+    /// <returns>0, or the errno that fails the request.</returns>
     public int Meet(FuseOpcode opcode)
     {
         if (!ReachesDisk(opcode))

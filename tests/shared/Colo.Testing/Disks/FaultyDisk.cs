@@ -3,9 +3,8 @@ using System.Globalization;
 namespace Colo.Testing.Disks;
 
 /// <summary>
-/// The disk below a node's pool, at ROOT/pool, which can fail: a file system of our own (FUSE) that shows a tmpfs of limited size and lets
-/// its requests through, or not. What it answers it has done, so that after an error the files are what they were: the file system above a
-/// real bad disk may lose more (tests/faults/Colo.PowerCut.Tests loses it). Without root it is a directory, and cannot fail.
+/// A pool at ROOT/pool that can fail, hang or fill up. It is a FUSE pass-through to a small tmpfs. Unlike a real bad disk, it never loses a
+/// completed write. Without root it is a plain directory and cannot fail.
 /// </summary>
 public sealed class FaultyDisk : IAsyncDisposable
 {
@@ -23,21 +22,21 @@ public sealed class FaultyDisk : IAsyncDisposable
 
     private FaultyDisk(string root) => this.root = root;
 
-    /// <summary>The pool, as the agent has it.</summary>
+    /// <summary>The path that the agent uses.</summary>
     public string Directory => Path.Combine(root, "pool");
 
-    /// <summary>What is on the disk: the pool, whatever fault is on now.</summary>
+    /// <summary>The path to the same files that bypasses the faults.</summary>
     public string Below => mount is null ? Directory : Path.Combine(root, "below");
 
-    /// <summary>Null: it is served. Otherwise the stage failed, not the product.</summary>
+    /// <summary>Set if the file system itself crashed. That is a bug of the test, not of the product.</summary>
     public string? Crash => mount?.Crash;
 
     private string Ballast => Path.Combine(Below, "ballast");
 
-    /// <param name="root">A directory of the node's own.</param>
-    /// <param name="run">The name of the run, as the mounts' source: who finds them later can tell whose they are.</param>
-    /// <param name="canFail">False: a plain directory.</param>
-    /// <param name="cachesWrites">The kernel keeps written data until it is synced, and the disk does not know of it before.</param>
+    /// <param name="root">The node's directory.</param>
+    /// <param name="run">Becomes the source of the mounts, so that a later run can identify them.</param>
+    /// <param name="canFail">If false, the disk is a plain directory.</param>
+    /// <param name="cachesWrites">The kernel caches writes until they are synced.</param>
     public static async Task<FaultyDisk> CreateAsync(string root, string run, bool canFail, bool cachesWrites = false)
     {
         FaultyDisk disk = new(root);
@@ -58,15 +57,15 @@ public sealed class FaultyDisk : IAsyncDisposable
         return disk;
     }
 
-    /// <summary>Nothing is free any more.</summary>
+    /// <summary>Uses up all free space.</summary>
     public async Task<Func<Task>> FillAsync()
     {
-        // Two at a time: the later one finds nothing left to take, and the first to end gives all back.
+        // If two such faults overlap, the second finds no space left to take.
         string ballast = Ballast + Guid.NewGuid().ToString("N");
         await Tool.BashAsync($"cat /dev/zero >'{ballast}' 2>/dev/null || true");
         return () =>
         {
-            // Emptied first: where an agent has looked at it, the kernel remembers the deleted file, and it would keep its space.
+            // Truncate first. The kernel may still reference the deleted file, which would keep its space.
             new FileStream(ballast, FileMode.Truncate).Dispose();
             File.Delete(ballast);
             return Task.CompletedTask;

@@ -3,7 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Testing.Disks;
 
-/// <summary>A pool on an ext4 of its own, which can hang, and whose device can be away for a moment: what was not flushed is gone then. Root only.</summary>
+/// <summary>A pool on its own ext4, which can hang or lose all unflushed data. Needs root.</summary>
 public sealed partial class ForgetfulPool : IAsyncDisposable
 {
     /// <summary>For a volume of 16 MiB with its buffers.</summary>
@@ -23,7 +23,6 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
 
     public string Directory { get; }
 
-    /// <param name="root">A directory of the node's own.</param>
     public static async Task<ForgetfulPool> CreateAsync(string root)
     {
         ForgetfulPool pool = new(root);
@@ -52,7 +51,7 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
 
     public async Task GoOnAsync() => (await Tool.RunAsync("fsfreeze", "--unfreeze", Directory)).EnsureSuccess();
 
-    /// <summary>Nobody has a file of it open any more.</summary>
+    /// <summary>All files of the pool must be closed first.</summary>
     public async Task MountAgainAsync()
     {
         await Eventually.TrueAsync(async () => (await Tool.RunAsync("umount", Directory)).ExitCode == 0, "the pool is unmounted");

@@ -3,15 +3,12 @@ using System.Globalization;
 
 namespace Colo.Testing.Disks;
 
-/// <summary>
-/// A directory that shows another one, with its faults; served by threads of this process, so that it ends with it: whoever has something
-/// open there gets errors then, and nothing hangs.
-/// </summary>
+/// <summary>A FUSE mount served by this process. If the process dies, open files return errors instead of hanging.</summary>
 internal sealed class FuseMount : IAsyncDisposable
 {
     public const string FileSystemType = "fuse.colo-faulty";
 
-    /// <summary>As many requests are under way at once; more wait in the kernel.</summary>
+    /// <summary>Maximum number of concurrent requests.</summary>
     private const int Threads = 8;
     private const int MessageBytes = PassThrough.MostWriteBytes + 4096;
     private const int ReplyHeaderBytes = 16;
@@ -30,7 +27,7 @@ internal sealed class FuseMount : IAsyncDisposable
         serving = Task.WhenAll(Enumerable.Range(0, Threads).Select(_ => Task.Factory.StartNew(Serve, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
     }
 
-    /// <summary>Null: it is served.</summary>
+    /// <summary>Null while the mount is served.</summary>
     public string? Crash => serving.IsCompleted && !ending ? $"{directory} is not served any more: {serving.Exception}" : null;
 
     public static FuseMount Create(string source, string directory, string below, DiskFaults faults, bool cachesWrites)
@@ -58,7 +55,7 @@ internal sealed class FuseMount : IAsyncDisposable
     {
         ending = true;
 
-        // By force: it ends the connection, which other namespaces may have a copy of the mount of.
+        // Force the unmount, because other namespaces may hold a copy of the mount.
         for (int attempt = 0; attempt < UnmountAttempts && (await Tool.RunAsync("umount", "--force", directory)).ExitCode != 0; attempt++)
         {
             await Task.Delay(UnmountInterval);
@@ -79,7 +76,7 @@ internal sealed class FuseMount : IAsyncDisposable
             int length = Posix.Read(channel, message);
             if (length < 0)
             {
-                // Interrupted before it was read: the next one. Anything else is the end of the connection.
+                // Retry if the read was interrupted. Any other error ends the connection.
                 if (length is -Posix.ENOENT or -Posix.EINTR or -Posix.EAGAIN)
                 {
                     continue;

@@ -3,7 +3,7 @@ using System.Globalization;
 
 namespace Colo.Testing.Disks;
 
-/// <summary>What the kernel knows by a number of ours: for each an O_PATH descriptor of the file below, until it forgets it.</summary>
+/// <summary>Maps FUSE node IDs to O_PATH descriptors until the kernel forgets them.</summary>
 internal sealed class FuseNodes : IDisposable
 {
     public const ulong Root = 1;
@@ -27,12 +27,12 @@ internal sealed class FuseNodes : IDisposable
         }
     }
 
-    /// <summary>A path that leads to it, whatever its name is now.</summary>
+    /// <summary>Returns a path to the node that survives renames.</summary>
     public string PathOf(ulong number) => PathOf(Descriptor(number));
 
     public static string PathOf(int descriptor) => string.Create(CultureInfo.InvariantCulture, $"/proc/self/fd/{descriptor}");
 
-    /// <returns>Its number, one look-up more counted; or an errno below zero.</returns>
+    /// <returns>The node ID, whose lookup count is incremented, or a negative errno.</returns>
     public long LookUp(ulong directory, string name, Span<byte> statx)
     {
         int fd = Posix.OpenAt(Descriptor(directory), name, Posix.O_PATH | Posix.O_NOFOLLOW);

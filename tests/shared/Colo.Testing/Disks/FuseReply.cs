@@ -9,7 +9,7 @@ internal static class FuseReply
     public const int AttributesBytes = 104;
     public const int OpenBytes = 16;
 
-    /// <summary>Nobody else changes the files: the kernel may keep what it knows for long.</summary>
+    /// <summary>Only this file system changes the files, so the kernel may cache for long.</summary>
     private const ulong ValidSeconds = 60;
     private const int EntryAttributesAt = 40;
     private const int AttributesAt = 16;
@@ -32,7 +32,7 @@ internal static class FuseReply
         return AttributesBytes;
     }
 
-    /// <summary>fuse_statx_out: with the time of birth, which fuse_attr has no place for.</summary>
+    /// <summary>Writes fuse_statx_out. Unlike fuse_attr, it has the birth time.</summary>
     public static int Statx(Span<byte> to, ReadOnlySpan<byte> statx)
     {
         to[..32].Clear();
@@ -65,7 +65,7 @@ internal static class FuseReply
         return 80;
     }
 
-    /// <summary>fuse_attr: of statx at 32 inode, size, blocks; at 64 access, 96 change, 112 modification.</summary>
+    /// <summary>Writes fuse_attr. Offsets in statx: 32 inode, size and blocks; 64 atime; 96 ctime; 112 mtime.</summary>
     private static void Attributes(Span<byte> to, ReadOnlySpan<byte> statx)
     {
         statx[32..56].CopyTo(to);

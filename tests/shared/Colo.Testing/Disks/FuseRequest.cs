@@ -3,7 +3,7 @@ using System.Text;
 
 namespace Colo.Testing.Disks;
 
-/// <summary>What the kernel asks (linux/fuse.h, protocol 7): those that are answered here. All else is answered ENOSYS, which it lives with.</summary>
+/// <summary>The supported requests of linux/fuse.h, protocol 7. All others get ENOSYS.</summary>
 internal enum FuseOpcode
 {
     Lookup = 1,
@@ -34,7 +34,7 @@ internal enum FuseOpcode
     Statx = 52,
 }
 
-/// <summary>One request as it was read: fuse_in_header (40 bytes), then what its opcode says.</summary>
+/// <summary>A raw request: fuse_in_header (40 bytes), then the opcode's arguments.</summary>
 internal readonly ref struct FuseRequest(ReadOnlySpan<byte> message)
 {
     public const int HeaderBytes = 40;
@@ -55,7 +55,7 @@ internal readonly ref struct FuseRequest(ReadOnlySpan<byte> message)
 
     public long Int64(int at) => BinaryPrimitives.ReadInt64LittleEndian(Body[at..]);
 
-    /// <summary>The name that begins there, and ends with a zero.</summary>
+    /// <summary>Reads the null-terminated name at the offset.</summary>
     public string Name(int at) => Name(at, out _);
 
     public string Name(int at, out int next)

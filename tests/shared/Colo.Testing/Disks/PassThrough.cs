@@ -5,12 +5,12 @@ using System.Text;
 namespace Colo.Testing.Disks;
 
 /// <summary>
-/// A file system that is another directory, as long as <see cref="DiskFaults"/> lets a request through. Nothing is kept back: a write that was
-/// answered is below. The kernel keeps the locks of files itself.
+/// Passes requests to another directory, unless <see cref="DiskFaults"/> fails or holds them. It buffers nothing. The kernel handles file
+/// locks.
 /// </summary>
 internal sealed class PassThrough(string directory, DiskFaults faults, bool cachesWrites) : IDisposable
 {
-    /// <summary>What needs no answer.</summary>
+    /// <summary>The result for requests that have no reply.</summary>
     public const int NoAnswer = int.MinValue;
     public const int MostWriteBytes = 128 << 10;
 
@@ -22,9 +22,7 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
 
     public void Dispose() => nodes.Dispose();
 
-    /// <param name="request">As it came.</param>
-    /// <param name="reply">For the answer's body.</param>
-    /// <returns>The length of that, an errno below zero, or <see cref="NoAnswer"/>.</returns>
+    /// <returns>The length of the reply's body, a negative errno, or <see cref="NoAnswer"/>.</returns>
     public int Handle(FuseRequest request, Span<byte> reply) => faults.Meet(request.Opcode) is var fault and not 0 ? -fault : request.Opcode switch
     {
         FuseOpcode.Initialize => Initialize(request, reply),
@@ -58,7 +56,7 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
 
     private static int Handle(FuseRequest request) => (int)request.UInt64(0);
 
-    /// <summary>fuse_init_out. Usually without a cache of writes in the kernel: what it would lose after an error is another test's matter.</summary>
+    /// <summary>Writes fuse_init_out. The writeback cache is off by default, so that an error loses no completed write.</summary>
     private int Initialize(FuseRequest request, Span<byte> reply)
     {
         const uint AsyncRead = 1, BigWrites = 1 << 5, WritebackCache = 1 << 16;
@@ -200,7 +198,7 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
         return FuseReply.Opened(reply, listing);
     }
 
-    /// <summary>fuse_dirent: the kind of each is asked for by a look-up.</summary>
+    /// <summary>Writes fuse_dirent entries without their types. The kernel looks those up.</summary>
     private int ReadDirectory(FuseRequest request, Span<byte> reply)
     {
         string[] names = listings[request.UInt64(0)];

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Testing.Disks;
 
-/// <summary>The system calls that a file system passes on; each answers a number, or an errno below zero.</summary>
+/// <summary>The system calls of the pass-through file system. Each returns a result or a negative errno.</summary>
 internal static unsafe partial class Posix
 {
     public const int ENOENT = 2, EINTR = 4, EIO = 5, EAGAIN = 11, ENOSYS = 38;
@@ -18,7 +18,7 @@ internal static unsafe partial class Posix
 
     private static bool IsArm => RuntimeInformation.ProcessArchitecture is Architecture.Arm64;
 
-    /// <summary>Of struct statx, and of the protocol's fuse_statx, which is the same.</summary>
+    /// <summary>Size of struct statx and of the identical fuse_statx.</summary>
     public const int StatxBytes = 256;
 
     public static int Open(string path, int flags) => Answer(open(path, flags | O_CLOEXEC, 0));
@@ -57,7 +57,7 @@ internal static unsafe partial class Posix
         }
     }
 
-    /// <summary>Of what a descriptor leads to.</summary>
+    /// <summary>Calls statx on a descriptor.</summary>
     public static int Stat(int fd, Span<byte> statx256)
     {
         fixed (byte* to = statx256)

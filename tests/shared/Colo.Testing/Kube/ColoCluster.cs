@@ -5,8 +5,8 @@ using Colo.Testing.Local;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// A namespace of a real API server with real agents, without kubelets: agents and operator are processes with the rights of the chart's
-/// own service accounts. Nodes are objects that the test makes.
+/// Real agents in one namespace of a real API server, without kubelets. Agents and operator run as processes with the permissions of the
+/// chart's service accounts.
 /// </summary>
 public sealed class ColoCluster : IAsyncDisposable
 {
@@ -26,7 +26,7 @@ public sealed class ColoCluster : IAsyncDisposable
 
     public IReadOnlyDictionary<string, AgentUnderTest> Agents => agents;
 
-    /// <summary>Node names are unique among all clusters of the server: a, b, c with the namespace behind.</summary>
+    /// <summary>Appends the namespace, because tests share the API server and node names are global.</summary>
     public string Node(string letter) => $"{letter}-{Namespace}";
 
     public AgentUnderTest this[string letter] => agents[Node(letter)];
@@ -48,7 +48,7 @@ public sealed class ColoCluster : IAsyncDisposable
     public Task<AgentUnderTest> AddNodeAsync(string letter, SkewedClock? clock, params IReadOnlyList<string> extra) =>
         AddNodeAsync(letter, agentKubeconfig, clock, extra);
 
-    /// <param name="letter">Of its name.</param>
+    /// <param name="letter">The start of the node's name.</param>
     /// <param name="kubeconfig">How its agent reaches the API server.</param>
     /// <param name="clock">Null: the machine's.</param>
     /// <param name="extra">More arguments of the agent.</param>
@@ -68,7 +68,9 @@ public sealed class ColoCluster : IAsyncDisposable
         return agent;
     }
 
-    /// <summary>Without election, unless more is said: on a machine that is busy a leader loses its Lease, and nobody starts it again here.</summary>
+    /// <summary>
+    /// Leader election is off by default. On a busy machine the leader could lose its Lease, and nothing would restart it.
+    /// </summary>
     public string[] OperatorArguments(params IReadOnlyList<string> more) =>
     [
         $"--namespace={Namespace}", $"--watch-namespaces={Namespace}", $"--kubeconfig={OperatorKubeconfig}", "--leader-elect=false", .. more,
@@ -84,7 +86,7 @@ public sealed class ColoCluster : IAsyncDisposable
         spec: { {{spec}} }
         """);
 
-    /// <summary>Without kubectl, which takes more processor time than all else here, because tests ask so often.</summary>
+    /// <summary>Avoids kubectl, which costs too much CPU time for polling.</summary>
     public Task<JsonNode> VolumeAsync(string name) => GetAsync(PathOf(name));
 
     public async Task<string?> StatusAsync(string name, string field)
@@ -153,7 +155,7 @@ public sealed class ColoCluster : IAsyncDisposable
         directory.Dispose();
     }
 
-    /// <summary>The CRD, and of the chart what says who may do what.</summary>
+    /// <summary>Installs the CRD and the chart's RBAC rules.</summary>
     private async Task InstallAsync()
     {
         await Admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));

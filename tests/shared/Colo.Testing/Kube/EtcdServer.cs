@@ -3,10 +3,7 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Testing.Kube;
 
-/// <summary>
-/// An etcd of one member on the loopback. It does not sync its files: they die with the test, and a slow disk would look like a
-/// failing control plane.
-/// </summary>
+/// <summary>A single etcd on the loopback. It does not sync, because a slow disk would look like a failing control plane.</summary>
 internal sealed class EtcdServer : IAsyncDisposable
 {
     /// <summary>A port that was free a moment ago may be taken by another test's server before ours has it.</summary>

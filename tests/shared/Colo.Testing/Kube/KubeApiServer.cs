@@ -8,9 +8,8 @@ using System.Text.Json.Nodes;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// A real Kubernetes API of a test's own: etcd and kube-apiserver on the loopback, RBAC on, no kubelet, scheduler or controller
-/// manager (nothing runs pods, collects garbage or empties namespaces; a ServiceAccount is made by whoever needs it). It may be
-/// stopped and started again on the same data and the same port. Disposing it kills all of it and removes its data.
+/// A real etcd and kube-apiserver on the loopback, with RBAC. Nothing runs pods, collects garbage or creates service accounts. The server
+/// can restart with the same data and port. Disposing it removes everything.
 /// </summary>
 /// <remarks>
 /// <see cref="StartForCustomResourcesAsync"/> starts a much newer Kubernetes that serves custom resources only: rules in CEL and admission
@@ -54,7 +53,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <param name="extraArguments">More arguments of kube-apiserver, such as <c>--watch-cache=false</c>; a later one wins.</param>
     public static Task<KubeApiServer> StartAsync(params IReadOnlyList<string> extraArguments) => StartAsync(IPAddress.Loopback, extraArguments);
 
-    /// <param name="bind">Where it listens: an address of this machine that other network namespaces reach, say.</param>
+    /// <param name="bind">The address to listen on, for example one that other network namespaces can reach.</param>
     /// <param name="extraArguments">As above.</param>
     public static Task<KubeApiServer> StartAsync(IPAddress bind, IReadOnlyList<string> extraArguments) =>
         StartAsync(new KubeApiServer(bind, extraArguments));
@@ -91,10 +90,10 @@ public sealed class KubeApiServer : IAsyncDisposable
         return path;
     }
 
-    /// <summary>A kubeconfig with a token of an existing service account, as a pod of it would be given.</summary>
-    /// <param name="namespaceName">Of the account,</param>
-    /// <param name="name">its name.</param>
-    /// <param name="pod">An existing pod that the token is bound to, as one that a kubelet projects is; null: to none.</param>
+    /// <summary>Creates a kubeconfig with a token of an existing service account.</summary>
+    /// <param name="namespaceName">The account's namespace.</param>
+    /// <param name="name">The account's name.</param>
+    /// <param name="pod">If set, the token is bound to this existing pod, like a projected token.</param>
     /// <exception cref="HttpRequestException">there is no such service account, or no such pod.</exception>
     public async Task<string> KubeconfigForServiceAccountAsync(string namespaceName, string name, string? pod = null)
     {
@@ -118,9 +117,9 @@ public sealed class KubeApiServer : IAsyncDisposable
         return path;
     }
 
-    /// <summary>One request as admin, where a kubectl for each would take long.</summary>
+    /// <summary>Sends one request, which is much faster than kubectl.</summary>
     /// <param name="path">From the root: <c>/apis/colo.dev/v1alpha1/...</c>.</param>
-    /// <param name="user">Whom the request is made for; null: admin.</param>
+    /// <param name="user">The user to impersonate. Null means admin.</param>
     public async Task<KubeAnswer> SendAsync(
         HttpMethod method, string path, JsonNode? body = null, string contentType = "application/json", KubeUser? user = null)
     {
@@ -135,7 +134,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         return new(answer.StatusCode, JsonNode.Parse(await answer.Content.ReadAsStringAsync())!);
     }
 
-    /// <summary>The API server is killed; etcd keeps what it acknowledged. Does nothing where it is stopped.</summary>
+    /// <summary>Kills the API server if it runs. etcd keeps running.</summary>
     public async Task StopAsync()
     {
         if (process is not null)
@@ -206,7 +205,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         await KubeconfigFile.WithCertificateAsync(AdminKubeconfig, Address, AuthorityPem, admin);
     }
 
-    /// <returns>False when it exited: its port was taken, most likely.</returns>
+    /// <returns>False if the server exited, most likely because its port was taken.</returns>
     private async Task<bool> TryStartAsync(bool lastAttempt = true)
     {
         string program = onlyCustomResources ? await KubePrograms.CustomResourceServerAsync() : await KubePrograms.PathOfAsync("kube-apiserver");
@@ -249,7 +248,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         // The `kubernetes` service would need an address of the machine that is no loopback.
         "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
         "--authorization-mode=Node,RBAC",
-        // It would refuse every pod: nobody makes the `default` service accounts that pods get.
+        // This plugin would reject every pod, because no controller creates the `default` service accounts.
         "--disable-admission-plugins=ServiceAccount",
         "--allow-privileged=true",
         "--service-cluster-ip-range=10.96.0.0/16",
@@ -276,7 +275,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         await File.WriteAllTextAsync(directory.File("tokens.key"), tokenKey.ExportECPrivateKeyPem());
     }
 
-    /// <summary>The namespace "default" is made by a controller of the server that starts beside it, after it calls itself ready.</summary>
+    /// <summary>Also waits for the namespace "default", which the server creates after it reports ready.</summary>
     private async Task<bool> IsReadyAsync()
     {
         try
@@ -300,12 +299,12 @@ public sealed class KubeApiServer : IAsyncDisposable
         directory.File(string.Create(CultureInfo.InvariantCulture, $"user-{Interlocked.Increment(ref issued)}.kubeconfig"));
 }
 
-/// <summary>What the API server said: an object, or a Status that tells what is wrong.</summary>
+/// <summary>A response of the API server: an object, or a Status with the error.</summary>
 public sealed record KubeAnswer(HttpStatusCode Code, JsonNode Body)
 {
     public bool IsSuccess => (int)Code is >= 200 and < 300;
 
-    /// <summary>The fields that a refused object is blamed for, each with its reason: <c>spec.mode: Unsupported value...</c></summary>
+    /// <summary>The invalid fields of a rejected object, such as <c>spec.mode: Unsupported value...</c></summary>
     public IReadOnlyList<string> Causes =>
         Body["details"]?["causes"] is JsonArray causes ? [.. causes.Select(c => $"{c!["field"]}: {c["message"]}")] : [];
 }

@@ -3,9 +3,8 @@ using Xunit;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// One API server for all test classes of a project that ask for it: <c>[assembly: AssemblyFixture(typeof(KubeApiServerFixture))]</c>,
-/// then a constructor parameter of this type. Tests share it: each works in a namespace of its own
-/// (<see cref="NewNamespaceAsync"/>), and whoever stops the server starts one of his own instead.
+/// One API server for all tests of a project. Declare <c>[assembly: AssemblyFixture(typeof(KubeApiServerFixture))]</c> and take it as a
+/// constructor parameter. Each test uses its own namespace. A test that stops the server must start its own.
 /// </summary>
 public sealed class KubeApiServerFixture : IAsyncLifetime
 {

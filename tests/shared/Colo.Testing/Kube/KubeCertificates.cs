@@ -13,7 +13,7 @@ public sealed class KubeCertificates : IDisposable
     private static readonly Oid ServerUse = new("1.3.6.1.5.5.7.3.1");
     private static readonly Oid ClientUse = new("1.3.6.1.5.5.7.3.2");
 
-    /// <summary>A machine whose clock was just set back must not find a certificate of the future.</summary>
+    /// <summary>Keeps certificates valid if the clock is set back.</summary>
     private static readonly TimeSpan Backdated = TimeSpan.FromDays(1);
     private static readonly TimeSpan Lifetime = TimeSpan.FromDays(30);
 

@@ -4,8 +4,8 @@ using System.Globalization;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// A server that ends with the test, even where the test process itself is killed: its guard holds the read end of a pipe from us
-/// and kills it when that closes. (A parent-death signal would not do: it follows the thread that started the process.)
+/// A server that exits even if the test process is killed. A guard script kills it when our pipe closes. A parent-death signal would not
+/// work, because it follows the thread that started the process.
 /// </summary>
 internal sealed class KubeProcess : IAsyncDisposable
 {
@@ -33,7 +33,7 @@ internal sealed class KubeProcess : IAsyncDisposable
 
     public bool HasExited => guard.Process.HasExited;
 
-    /// <summary>The end of what it said; the whole may be megabytes.</summary>
+    /// <summary>The end of the log. The whole log may be megabytes long.</summary>
     public string LogTail
     {
         get
@@ -69,7 +69,7 @@ internal sealed class KubeProcess : IAsyncDisposable
         return false;
     }
 
-    /// <param name="signal">STOP or CONT, say.</param>
+    /// <param name="signal">For example STOP or CONT.</param>
     public async Task SignalAsync(string signal)
     {
         string children = await File.ReadAllTextAsync($"/proc/{guard.Pid}/task/{guard.Pid}/children");

@@ -3,8 +3,8 @@ using Colo.Testing.Local;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// Kubernetes' own programs, as eng/kube.sh finds or builds them; asked once a process. The first call on a new machine may take as
-/// long as Kubernetes takes to compile (`make test` calls the script before any test, so that no test waits for that).
+/// The Kubernetes programs that eng/kube.sh finds or builds. The first call on a new machine may compile Kubernetes, so `make test` runs
+/// the script in advance.
 /// </summary>
 public static class KubePrograms
 {
@@ -15,16 +15,16 @@ public static class KubePrograms
     private static readonly Lazy<Task<string>> CustomResourceServer = new(() => RunScriptAsync("crdserver", "build.sh"));
 
     /// <summary>kube-apiserver, etcd, kubectl, helm.</summary>
-    /// <exception cref="InvalidOperationException">the script failed; its own words.</exception>
-    /// <exception cref="FileNotFoundException">it did not bring this program.</exception>
+    /// <exception cref="InvalidOperationException">The script failed.</exception>
+    /// <exception cref="FileNotFoundException">The script does not provide this program.</exception>
     public static async Task<string> PathOfAsync(string program)
     {
         string path = Path.Combine(await Folder.Value, program);
-        return File.Exists(path) ? path : throw new FileNotFoundException($"eng/kube.sh brought no {program}", path);
+        return File.Exists(path) ? path : throw new FileNotFoundException($"eng/kube.sh does not provide {program}", path);
     }
 
     /// <summary>The API server of eng/crdserver.</summary>
-    /// <exception cref="InvalidOperationException">It cannot be built; what the build says.</exception>
+    /// <exception cref="InvalidOperationException">The build failed.</exception>
     public static Task<string> CustomResourceServerAsync() => CustomResourceServer.Value;
 
     private static async Task<string> RunScriptAsync(params string[] path) =>

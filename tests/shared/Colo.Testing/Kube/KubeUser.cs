@@ -2,8 +2,8 @@ using System.Net.Http.Headers;
 
 namespace Colo.Testing.Kube;
 
-/// <summary>A user that an admin's request is made for. The API server treats it as that user's own.</summary>
-/// <param name="Extra">What the authenticator says of the user besides: the node of a pod's token, say.</param>
+/// <summary>A user to impersonate.</summary>
+/// <param name="Extra">Extra attributes from the authenticator, such as the node of a pod's token.</param>
 public sealed record KubeUser(string Name, string Group, IReadOnlyDictionary<string, string> Extra)
 {
     /// <summary>A pod's service account, as the API server sees the token that the kubelet gives to the pod.</summary>

@@ -2,15 +2,12 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Testing.Kube;
 
-/// <summary>
-/// The real kubectl (1.35) as one user of one cluster. What it remembers of a server stays in a folder of the cluster's own: a later
-/// server on the same port is another one.
-/// </summary>
+/// <summary>Runs the real kubectl as one user. Each cluster has its own cache, because a later server may reuse the port.</summary>
 public sealed class Kubectl(string kubeconfig, string cacheDirectory)
 {
     public string Kubeconfig => kubeconfig;
 
-    /// <summary>Whatever it says and however it ends; <see cref="ToolResult.EnsureSuccess"/> where only success will do.</summary>
+    /// <summary>Returns the result even if kubectl fails.</summary>
     public Task<ToolResult> RunAsync(params IReadOnlyList<string> arguments) => RunWithInputAsync(null, arguments);
 
     /// <param name="input">What <c>-f -</c> reads.</param>
@@ -20,8 +17,8 @@ public sealed class Kubectl(string kubeconfig, string cacheDirectory)
             ["--kubeconfig", kubeconfig, "--cache-dir", cacheDirectory, .. arguments],
             input: input);
 
-    /// <summary>Its output, where it succeeds.</summary>
-    /// <exception cref="InvalidOperationException">it did not; all that it said.</exception>
+    /// <summary>Returns the standard output.</summary>
+    /// <exception cref="InvalidOperationException">kubectl failed.</exception>
     public async Task<string> OutputAsync(params IReadOnlyList<string> arguments) => (await RunAsync(arguments)).EnsureSuccess();
 
     /// <summary>Runs with <c>-o json</c>.</summary>

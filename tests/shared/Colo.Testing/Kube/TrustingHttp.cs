@@ -2,10 +2,10 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Colo.Testing.Kube;
 
-/// <summary>An HTTP client that trusts one authority and nothing else, and shows one certificate.</summary>
+/// <summary>An HTTP client that trusts one CA and presents one certificate.</summary>
 internal static class TrustingHttp
 {
-    /// <summary>A server that is starting may take a connection and answer nothing; the next attempt will do.</summary>
+    /// <summary>A starting server may accept a connection and never answer.</summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
 
     public static HttpClient Create(X509Certificate2 authority, PemPair client)

@@ -4,10 +4,7 @@ using System.Text.Json;
 
 namespace Colo.Testing.Local;
 
-/// <summary>
-/// A replicated volume on this machine as a person sets it up: coloctl local, two real agent processes, the embedded arbiter. All
-/// through the command line and what it prints. Disposing it stops and removes everything.
-/// </summary>
+/// <summary>A volume with two real agents, set up and driven through `coloctl local`. Disposing it removes everything.</summary>
 public sealed class ColoLocal : IAsyncDisposable
 {
     public const string VolumeName = "disk";
@@ -16,7 +13,7 @@ public sealed class ColoLocal : IAsyncDisposable
 
     private ColoLocal(string directory) => this.directory = directory;
 
-    /// <summary>What the guest connects to; stays the same over restarts and failovers.</summary>
+    /// <summary>The guest's socket. Its path survives restarts and failovers.</summary>
     public string GuestSocket { get; private set; } = "";
 
     public string GuestExport { get; private set; } = "";
@@ -30,11 +27,11 @@ public sealed class ColoLocal : IAsyncDisposable
 
     public string GuestUri => $"nbd+unix:///{GuestExport}?socket={GuestSocket}";
 
-    /// <summary>The agents' gRPC sockets and the guest's link lie here.</summary>
+    /// <summary>Contains the agents' gRPC sockets and the guest's link.</summary>
     public string RunDirectory => Path.GetDirectoryName(GuestSocket)!;
 
     /// <param name="directory">Must not exist yet, or be empty.</param>
-    /// <param name="sizeBytes">Of the volume.</param>
+    /// <param name="sizeBytes">Size of the volume.</param>
     /// <param name="spec">More lines of the manifest's spec, indented by two.</param>
     public static async Task<ColoLocal> UpAsync(string directory, long sizeBytes, string spec = "")
     {
@@ -65,7 +62,7 @@ public sealed class ColoLocal : IAsyncDisposable
         }
     }
 
-    /// <summary>Reads the status again: who is primary, and where the secondary's view is.</summary>
+    /// <summary>Reads the roles and endpoints from the status again.</summary>
     public async Task RefreshAsync()
     {
         using JsonDocument document = JsonDocument.Parse(await CtlAsync("status", "-o", "json"));
@@ -87,7 +84,7 @@ public sealed class ColoLocal : IAsyncDisposable
         return int.Parse(file.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)[0], CultureInfo.InvariantCulture);
     }
 
-    /// <summary>SIGKILL, as by the kernel's OOM killer, at this very moment.</summary>
+    /// <summary>Sends SIGKILL at once.</summary>
     public void KillAgent(string node)
     {
         using Process agent = Process.GetProcessById(AgentPid(node));

@@ -2,10 +2,10 @@ using Colo.Testing.Local;
 
 namespace Colo.Testing.Qemu;
 
-/// <summary>A kernel of the distribution, and an initramfs made for it: busybox, the virtio modules, and init.sh.</summary>
+/// <summary>The distribution's kernel, and an initramfs with busybox, the virtio modules and guest-init.sh.</summary>
 public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
 {
-    /// <summary>Uses the newest kernel of /boot that a cloud image would boot, else the newest.</summary>
+    /// <summary>Uses the newest kernel in /boot and prefers cloud kernels.</summary>
     public static async Task<GuestInitramfs> BuildAsync(TempDirectory directory)
     {
         string kernel = Directory.GetFiles("/boot", "vmlinuz-*")

@@ -4,8 +4,8 @@ using System.Globalization;
 namespace Colo.Testing.Qemu;
 
 /// <summary>
-/// A QEMU guest whose only disk is an NBD export. Emulated (TCG): no need for KVM, and a boot takes some ten seconds. It holds its
-/// I/O while the server is away (reconnect-delay), and stops rather than fails a write (werror=stop). Disposing it kills it.
+/// An emulated QEMU guest whose only disk is an NBD export. It holds its I/O while the server is down (reconnect-delay), and stops on a
+/// write error (werror=stop). Disposing it kills it.
 /// </summary>
 public sealed class GuestVm : IAsyncDisposable
 {
@@ -16,7 +16,7 @@ public sealed class GuestVm : IAsyncDisposable
 
     private GuestVm(RunningTool qemu) => this.qemu = qemu;
 
-    /// <summary>All that the guest's kernel and init script said on the serial console.</summary>
+    /// <summary>The output of the serial console.</summary>
     public string Console => qemu.Output;
 
     /// <param name="files">How many files the guest writes before it verifies and powers off.</param>
@@ -33,7 +33,7 @@ public sealed class GuestVm : IAsyncDisposable
             ]));
     }
 
-    /// <summary>Waits until the guest has said it; fails at once where the guest failed or QEMU ended without having said it.</summary>
+    /// <summary>Waits until the guest prints the line. Throws at once if the guest fails or QEMU exits.</summary>
     public async Task WaitForAsync(string line)
     {
         long start = Stopwatch.GetTimestamp();
@@ -42,14 +42,13 @@ public sealed class GuestVm : IAsyncDisposable
             bool ended = qemu.Process.HasExited && !Console.Contains("GUEST " + line, StringComparison.Ordinal);
             if (ended || Console.Contains("GUEST failed", StringComparison.Ordinal) || Stopwatch.GetElapsedTime(start) > StepTimeout)
             {
-                throw new InvalidOperationException($"the guest never said '{line}'\n{Console}\n{qemu.Error}");
+                throw new InvalidOperationException($"the guest never printed '{line}'\n{Console}\n{qemu.Error}");
             }
 
             await Task.Delay(50);
         }
     }
 
-    /// <summary>Waits until the guest has powered itself off.</summary>
     public async Task WaitForPowerOffAsync() => (await qemu.WaitAsync(StepTimeout)).EnsureSuccess();
 
     public ValueTask DisposeAsync() => qemu.DisposeAsync();

@@ -3,16 +3,13 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Testing.Qemu;
 
-/// <summary>
-/// Patterned reads and writes by qemu-io, over NBD on a unix socket. A read that finds another byte than the pattern fails the
-/// run (qemu-io itself exits with 0 then, so its words are read).
-/// </summary>
+/// <summary>Reads and writes patterns with qemu-io. It parses the output, because qemu-io may exit with 0 after a mismatch.</summary>
 public sealed partial class QemuIo(string nbdSocket, string export)
 {
     public Task WriteAsync(long offsetBytes, long lengthBytes, byte pattern) =>
         RunAsync(string.Create(CultureInfo.InvariantCulture, $"write -P {pattern} {offsetBytes} {lengthBytes}"));
 
-    /// <summary>Throws where any byte of the range is not the pattern.</summary>
+    /// <summary>Throws if any byte of the range differs from the pattern.</summary>
     public Task VerifyAsync(long offsetBytes, long lengthBytes, byte pattern) =>
         RunAsync(string.Create(CultureInfo.InvariantCulture, $"read -P {pattern} {offsetBytes} {lengthBytes}"));
 

@@ -23,7 +23,7 @@ public sealed class QemuPrimary : IAsyncDisposable
 
     public string NbdSocket { get; }
 
-    /// <summary>Makes the disk, where there is none yet, and serves it, unreplicated.</summary>
+    /// <summary>Creates the disk if needed and serves it without replication.</summary>
     public static async Task<QemuPrimary> LaunchAsync(string directory, long lengthBytes, string aio = "threads")
     {
         string disk = Path.Combine(directory, "qemu-primary.raw");
@@ -52,7 +52,7 @@ public sealed class QemuPrimary : IAsyncDisposable
 
     public Task CheckpointAsync() => Process.CheckpointAsync();
 
-    /// <summary>The secondary is lost: goes on alone.</summary>
+    /// <summary>Drops the lost secondary and continues degraded.</summary>
     public async Task FailoverAsync()
     {
         await Process.SetReplicationAsync(enable: false, primary: true, failover: true);

@@ -83,7 +83,7 @@ public sealed class QemuProcess : IAsyncDisposable
     public async Task<bool> HasReplicationErrorAsync() =>
         (await Qmp.ExecuteAsync("query-xen-replication-status")).GetProperty("error").GetBoolean();
 
-    /// <summary>Ends it in an orderly way: caches flushed, files closed, so that they can be compared.</summary>
+    /// <summary>Shuts QEMU down cleanly, so that its files can be compared.</summary>
     public async Task QuitAsync()
     {
         await Qmp.ExecuteAsync("quit");

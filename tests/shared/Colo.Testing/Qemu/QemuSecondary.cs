@@ -28,12 +28,12 @@ public sealed class QemuSecondary : IAsyncDisposable
 
     public string NbdSocket { get; }
 
-    /// <summary>Makes the disk, where there is none yet, and empty buffers; serves, but does not start replication.</summary>
+    /// <summary>Creates empty buffers and, if needed, the disk. Serves them, but does not start replication.</summary>
     /// <param name="directory">For disk, buffers and sockets.</param>
-    /// <param name="lengthBytes">Of the disk.</param>
+    /// <param name="lengthBytes">Size of the disk.</param>
     /// <param name="tcpPort">Serve on this loopback port in place of the unix socket.</param>
-    /// <param name="aio">QEMU's word for how files are read and written.</param>
-    /// <param name="bufferDirectory">For hidden and active disk, where they are to lie elsewhere.</param>
+    /// <param name="aio">QEMU's aio option.</param>
+    /// <param name="bufferDirectory">A separate directory for the hidden and the active disk.</param>
     public static async Task<QemuSecondary> LaunchAsync(
         string directory, long lengthBytes, int? tcpPort = null, string aio = "threads", string? bufferDirectory = null)
     {

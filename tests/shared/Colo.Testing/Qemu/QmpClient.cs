@@ -12,10 +12,7 @@ public sealed class QmpException(string command, string errorClass, string descr
     public string ErrorClass { get; } = errorClass;
 }
 
-/// <summary>
-/// QEMU's control socket (docs/interop/qmp-spec): one command at a time, events are skipped. Every answer is waited for with a
-/// bound, so that a QEMU that hangs fails the test that asked.
-/// </summary>
+/// <summary>A QMP client (docs/interop/qmp-spec). It sends one command at a time, with a timeout, and ignores events.</summary>
 public sealed class QmpClient : IAsyncDisposable
 {
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(60);
@@ -29,7 +26,7 @@ public sealed class QmpClient : IAsyncDisposable
         reader = new StreamReader(stream, Encoding.UTF8);
     }
 
-    /// <summary>Connects and ends QMP's negotiation; waits until QEMU has made the socket.</summary>
+    /// <summary>Waits for the socket, connects and negotiates.</summary>
     public static async Task<QmpClient> ConnectAsync(string socketPath, Func<string> whyNot)
     {
         Socket? socket = null;

@@ -21,7 +21,7 @@ done
 mount -t ext4 /dev/vda /disk || fail "mount"
 echo "GUEST mounted"
 
-# What an earlier boot of this guest left must be there still.
+# The files of an earlier boot must still be there.
 if [ -e /disk/count ]; then
   last=$(cat /disk/count); n=1
   while [ $n -le "$last" ]; do

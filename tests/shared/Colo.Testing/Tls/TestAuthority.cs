@@ -3,7 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Colo.Testing.Tls;
 
-/// <summary>A certificate authority of a test, and directories of tls.crt, tls.key and ca.crt as a mounted secret has them.</summary>
+/// <summary>A test CA. It writes tls.crt, tls.key and ca.crt like a mounted Secret.</summary>
 public sealed class TestAuthority : IDisposable
 {
     public const string AgentName = "colo-agent";
@@ -30,11 +30,11 @@ public sealed class TestAuthority : IDisposable
 
     public string KeyPem => authority.GetECDsaPrivateKey()!.ExportECPrivateKeyPem();
 
-    /// <param name="dnsName">Its common name, too.</param>
-    /// <param name="expired">Its time has ended.</param>
+    /// <param name="dnsName">The DNS name and the common name.</param>
+    /// <param name="expired">Issue an expired certificate.</param>
     /// <param name="more">One more DNS name.</param>
-    /// <param name="commonNameOnly">It has no DNS name.</param>
-    /// <param name="serverOnly">It is not for client authentication.</param>
+    /// <param name="commonNameOnly">Omit the DNS name.</param>
+    /// <param name="serverOnly">Do not allow client authentication.</param>
     public X509Certificate2 Issue(string dnsName, bool expired = false, string? more = null, bool commonNameOnly = false, bool serverOnly = false)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -71,7 +71,7 @@ public sealed class TestAuthority : IDisposable
         string link = Path.Combine(directory, "..data.new");
         File.CreateSymbolicLink(link, content);
 
-        // .NET takes the link for the directory that it leads to; rename(2) does not.
+        // .NET would follow the link to its directory, but rename(2) does not.
         (await Tool.RunAsync("mv", "-T", link, Path.Combine(directory, "..data"))).EnsureSuccess();
         foreach (string name in new[] { "tls.crt", "tls.key", "ca.crt" })
         {

@@ -3,17 +3,17 @@ using Colo.Testing;
 
 namespace Colo.EndToEnd.Tests.SigkillRounds;
 
-/// <summary>What a killed agent left behind, judged by qemu-img.</summary>
-internal static class DeadImages
+/// <summary>Runs qemu-img check on the buffers of a killed agent.</summary>
+internal static class KilledAgentImages
 {
     private const int Leaks = 3;
     private const int CannotOpen = 1;
 
     /// <summary>
-    /// Hidden and active disk of the pair that counts have no corruption. A pair that does not count yet, or no more, may be unfinished:
-    /// nobody opens it again.
+    /// The hidden and active disk of the current epoch must not be corrupt. Those of other epochs may be incomplete, because the agent
+    /// never opens them again.
     /// </summary>
-    /// <returns>How many images were looked at.</returns>
+    /// <returns>The number of checked images.</returns>
     public static async Task<int> CheckAsync(TwoNodes nodes, string node)
     {
         string directory = nodes.Buffers(node);

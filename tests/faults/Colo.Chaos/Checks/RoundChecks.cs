@@ -5,28 +5,29 @@ using Colo.Testing;
 
 namespace Colo.Chaos.Checks;
 
-/// <summary>What must hold once everything is healed, the volume is Protected and no guest writes. Each returns what is wrong.</summary>
-internal sealed class QuietChecks(Stage stage, Guests guests)
+/// <summary>
+/// The checks that run when all faults are healed, the volume is Protected and no guest writes. Each returns its failures.
+/// </summary>
+internal sealed class RoundChecks(Testbed testbed, Guests guests)
 {
-    private const long MostResidentBytes = 700L << 20;
-    private const int MostDescriptors = 400;
+    private const long MaxResidentBytes = 700L << 20;
+    private const int MaxDescriptors = 400;
 
-    /// <summary>Writes whose guest has gone may still be on their way to both disks.</summary>
+    /// <summary>Writes of a disconnected guest may still be in flight.</summary>
     private static readonly TimeSpan DisksSettle = TimeSpan.FromSeconds(60);
 
     public static IReadOnlyList<string> Names { get; } =
     [
         "no acknowledged write lost, no torn or foreign slot", "reads show the newest acknowledged write", "one node answers in a term",
-        "terms rise only", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded", "nobody ended by himself",
+        "terms never decrease", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded", "no process crashed",
     ];
 
-    /// <summary>So far, of all rounds.</summary>
     public int OverlaysChecked { get; private set; }
 
     public async Task<IReadOnlyList<string>> RunAsync(VolumeRecord record)
     {
         List<string> wrong = [];
-        NbdEndpoint primary = NbdEndpoint.Unix(stage.GuestSocket(record.Primary!));
+        NbdEndpoint primary = NbdEndpoint.Unix(testbed.GuestSocket(record.Primary!));
         await using (NbdClientDevice device = await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = primary }))
         {
             wrong.AddRange((await guests.Journal.VerifyAsync(device)).Errors.Take(20));
@@ -34,7 +35,7 @@ internal sealed class QuietChecks(Stage stage, Guests guests)
 
         if (guests.Moves > record.Term)
         {
-            wrong.Add(string.Create(CultureInfo.InvariantCulture, $"answers changed their node {guests.Moves} times in {record.Term} terms"));
+            wrong.Add(string.Create(CultureInfo.InvariantCulture, $"the acknowledging node changed {guests.Moves} times in {record.Term} terms"));
         }
 
         wrong.AddRange(await DisksAsync(record));
@@ -48,8 +49,8 @@ internal sealed class QuietChecks(Stage stage, Guests guests)
         long start = System.Diagnostics.Stopwatch.GetTimestamp();
         while (true)
         {
-            // Not qemu-img: the agents' locks keep it out.
-            ToolResult compared = await Tool.RunAsync("cmp", stage.DiskFile(record.Primary!), stage.DiskFile(record.Secondary!));
+            // The agents' file locks would block qemu-img.
+            ToolResult compared = await Tool.RunAsync("cmp", testbed.DiskFile(record.Primary!), testbed.DiskFile(record.Secondary!));
             if (compared.ExitCode == 0)
             {
                 return [];
@@ -64,14 +65,14 @@ internal sealed class QuietChecks(Stage stage, Guests guests)
         }
     }
 
-    /// <summary>Of copies, since the agents' locks keep qemu-img out. Leaked clusters (3) are no damage.</summary>
+    /// <summary>Checks copies, because the agents' file locks would block qemu-img. Exit status 3 means harmless leaks.</summary>
     private async Task<IEnumerable<string>> OverlaysAsync()
     {
         List<string> wrong = [];
         using TempDirectory copies = new(onTmpfs: true);
         string copy = copies.File("overlay");
         string withoutBacking = "json:{\"driver\": \"qcow2\", \"backing\": null, \"file\": {\"driver\": \"file\", \"filename\": \"" + copy + "\"}}";
-        foreach (string overlay in Stage.Nodes.SelectMany(stage.Overlays).ToList())
+        foreach (string overlay in Testbed.Nodes.SelectMany(testbed.Overlays).ToList())
         {
             await Tool.RunAsync("cp", "--sparse=always", overlay, copy);
             ToolResult check = await Tool.RunAsync("qemu-img", "check", withoutBacking);
@@ -90,7 +91,7 @@ internal sealed class QuietChecks(Stage stage, Guests guests)
 
     private IEnumerable<string> Processes()
     {
-        foreach (Victim victim in stage.Agents.Values.Append(stage.Operator))
+        foreach (SupervisedProcess victim in testbed.Agents.Values.Append(testbed.Operator))
         {
             if (victim.Crash is { } crash)
             {
@@ -99,7 +100,7 @@ internal sealed class QuietChecks(Stage stage, Guests guests)
             }
 
             (long resident, int descriptors) = victim.Usage();
-            if (resident > MostResidentBytes || descriptors > MostDescriptors)
+            if (resident > MaxResidentBytes || descriptors > MaxDescriptors)
             {
                 yield return string.Create(CultureInfo.InvariantCulture, $"{victim.Place} holds {resident >> 20} MiB and {descriptors} descriptors");
             }

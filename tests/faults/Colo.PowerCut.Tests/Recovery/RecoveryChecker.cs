@@ -6,24 +6,24 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>Where a recording is cut, and what becomes of what was not durable.</summary>
+/// <summary>The point of a power cut, and which unsynced changes survive it.</summary>
 public sealed record Cut(string Node, int Step, CutKind Kind, int Seed);
 
 /// <summary>
-/// Recovers a node after a cut with the agent's own code, and says what is wrong: content that was flushed and is gone, bytes that nobody
-/// wrote, a term that went back, a state file that is neither the old nor the new one, a view that cannot be right.
+/// Recovers a node with the agent's own code. Reports lost flushed data, foreign bytes, a decreased term, a torn state file or a wrong
+/// checkpoint view.
 /// </summary>
-public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
+public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
 {
     private const int Leaks = 3;
 
-    /// <summary>How pairs were brought in sync, and how often.</summary>
+    /// <summary>Number of resyncs by mode.</summary>
     public Dictionary<string, int> Resyncs { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Pairs of overlays that qemu-img checked, and read as the last checkpoint where that is known.</summary>
+    /// <summary>Number of overlay pairs that qemu-img has checked.</summary>
     public int OverlaysChecked { get; private set; }
 
-    /// <summary>Null where nothing is.</summary>
+    /// <summary>Returns what is wrong after the cut, or null.</summary>
     public async Task<string?> FaultAsync(Cut cut)
     {
         (long certain, long possible) = await RestoreAsync(cut, [cut.Node]);
@@ -39,7 +39,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         return fault is null ? null : $"{cut}: {fault}\n{status}\n{node.Log}";
     }
 
-    /// <summary>The processes died and the machine did not: the pair that counts is sound, and is the last checkpoint over the disk.</summary>
+    /// <summary>If only the processes die, the current overlays must be valid and read as the last checkpoint.</summary>
     public async Task<string?> OverlayFaultAsync(Cut cut, BufferMedium medium)
     {
         await RestoreAsync(cut, ["b"]);
@@ -74,9 +74,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         return fault is null ? null : $"{cut}: {active} is not the checkpoint that ended with change {checkpoint!.LastChange}: {fault}";
     }
 
-    /// <summary>Both machines went down and came back: brought in sync again, both disks are the same, and hold what they must.</summary>
-    /// <param name="cut">Of both.</param>
-    /// <param name="resync">Full, or what their lineages say.</param>
+    /// <summary>If both machines lose power, a resync must leave both disks equal and correct.</summary>
     public async Task<string?> PairFaultAsync(Cut cut, ResyncMode resync)
     {
         (long certain, long possible) = await RestoreAsync(cut, ["a", "b"]);
@@ -88,7 +86,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         await a.Calls.AttachSecondaryAsync(volume, new("b", b.ReplicationAddress, "", ""), resync, wait: true, CancellationToken.None);
         Match mode = Resynced().Match(a.Log);
         Resyncs[mode.Groups["mode"].Value] = Resyncs.GetValueOrDefault(mode.Groups["mode"].Value) + 1;
-        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk ? run.History.Fault(disk, certain, possible) : "the primary refuses to be read";
+        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk ? run.History.Fault(disk, certain, possible) : "the primary cannot be read";
         ToolResult compare = await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked("a"), Unlocked("b"));
         return fault is null && compare.ExitCode == 0 ? null : $"{cut}: {fault}\n{compare.Output}{compare.Error}\n{a.Log}\n{b.Log}";
     }
@@ -98,13 +96,13 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         Random random = new(cut.Seed);
         CrashImage image = Image(cut.Kind);
 
-        // Of two nodes now and then only one lost what it had not flushed.
+        // Sometimes only one of the two nodes loses its unflushed data.
         int spared = random.Next(nodes.Length == 1 ? 1 : 3) - 1;
         Dictionary<string, CrashImage> images = nodes
             .Select((node, i) => (node, i))
             .ToDictionary(n => n.node, n => n.i == spared ? Image(CutKind.EverythingMore) : image, StringComparer.Ordinal);
 
-        // The record is kept by another machine, or, now and then, by this one.
+        // The record is usually on another machine, but sometimes loses power too.
         CrashImage records = random.Next(4) == 0 ? image : Image(CutKind.ProcessDeath);
         long certain = run.TimeOf(cut.Step);
         await machine.RestoreAsync(images, records, certain, withMemory: cut.Kind == CutKind.ProcessDeath);
@@ -119,10 +117,10 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
         bool wasPromoted = cut.Node == "b";
         if (status.State == ReplicaState.Faulted)
         {
-            // The buffer of a commit that is not over is lost with the machine: the disk is a mixture, and nobody may read it. The guest was
-            // promised nothing since the failover.
-            bool isMixture = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
-            return !isMixture ? "it is faulted"
+            // Losing the buffer of an unfinished commit leaves an inconsistent disk that must not be served. That is acceptable only if no
+            // flush was acknowledged since the failover.
+            bool isInconsistent = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
+            return !isInconsistent ? "it is faulted"
                 : run.History.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain) ? "a flush was answered before the commit had ended"
                 : null;
         }
@@ -135,7 +133,7 @@ public sealed partial class PowerCutJudge(RecordedRun run, Machine machine)
 
         if (await node.ReadAsync(run.SizeBytes) is not { } disk)
         {
-            return "it refuses to be read";
+            return "it cannot be read";
         }
 
         return wasPromoted && run.CommitsBuffer

@@ -3,8 +3,8 @@ using NetArchTest.Rules;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>The one rule of src/README.md: arrows point down, siblings never meet, the planes meet in Colo.Contracts alone.</summary>
-public sealed class WhoMayCallWhomTests
+/// <summary>Enforces the diagram of src/README.md. References point down, and the two planes meet only in Colo.Contracts.</summary>
+public sealed class DependencyTests
 {
     private static readonly Dictionary<string, string[]> Allowed = new(StringComparer.Ordinal)
     {
@@ -24,7 +24,7 @@ public sealed class WhoMayCallWhomTests
         ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes"],
     };
 
-    /// <summary>Projects that get everything handed in; only executables compose.</summary>
+    /// <summary>These projects receive their dependencies. Only executables compose them.</summary>
     private static readonly string[] Libraries =
         ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes"];
 
@@ -35,7 +35,7 @@ public sealed class WhoMayCallWhomTests
     [Theory, MemberData(nameof(AllProjects))]
     public void A_project_references_only_what_it_may_call(string project)
     {
-        Allowed.ShouldContainKey(project, "a new project says here whom it may call");
+        Allowed.ShouldContainKey(project, "list the allowed references of each new project here");
         Repository.ProjectReferences(project).Except(Allowed[project], StringComparer.Ordinal).ShouldBeEmpty();
     }
 
@@ -54,7 +54,7 @@ public sealed class WhoMayCallWhomTests
     }
 
     [Fact]
-    public void The_dependency_search_sees_a_dependency_that_is_there_and_takes_no_name_for_another()
+    public void The_dependency_search_matches_exact_names()
     {
         PredicateList types = Types.InAssembly(Repository.Assembly("Colo.Linux")).That().HaveDependencyOn("Colo.Blocks");
         types.GetTypes().Select(t => t.Name).ShouldContain("RawFile");

@@ -4,20 +4,15 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>Three writers of a guest, each in sectors of its own: writes, zeroes, FUA, flushes.</summary>
-public sealed class GuestWriters(RecordedRun run, int seed)
+/// <summary>Sends a fixed number of writes, zeroes and flushes from three workers, and records them in the run's history.</summary>
+public sealed class RecordedLoad(RecordedRun run, int seed)
 {
     private const int Writers = 3;
     private const int LargestSectors = 72;
 
     private long before;
 
-    /// <summary>Ends when each has made its changes, or the disk is gone.</summary>
-    /// <param name="guest">The disk.</param>
-    /// <param name="round">For other requests than last time.</param>
-    /// <param name="changes">Of each writer.</param>
-    /// <param name="firstSector">Of the part of the disk that they write to.</param>
-    /// <param name="sectors">Of that part; all of the disk where it is not said.</param>
+    /// <summary>Returns when each worker has made <paramref name="changes"/> changes in its own sectors, or a request fails.</summary>
     public Task WriteAsync(NbdClientDevice guest, int round, int changes, long firstSector = 0, long? sectors = null)
     {
         before = run.History.Changes;
@@ -26,18 +21,17 @@ public sealed class GuestWriters(RecordedRun run, int seed)
             () => WriteAsync(guest, new Random((seed * 31) + (round * Writers) + writer), firstSector + (writer * share), share, changes))));
     }
 
-    /// <summary>Each has made so many changes of the round, about.</summary>
+    /// <summary>Waits until each worker has made about this many changes.</summary>
     public Task WhenUnderWayAsync(int changes) =>
         Eventually.TrueAsync(() => run.History.Changes > before + (Writers * changes), "the guest is under way");
 
-    /// <summary>In sectors of its own, one after another, until the primary is gone.</summary>
     private async Task WriteAsync(NbdClientDevice guest, Random random, long from, long share, int changes)
     {
         for (int i = 0; i < changes; i++)
         {
             int count = 1 + random.Next(random.Next(1, LargestSectors));
             long first = from + random.NextInt64(share - count);
-            GuestChange change = run.History.Ask(first, count, zeroes: random.Next(8) == 0, forceUnitAccess: random.Next(10) == 0);
+            GuestChange change = run.History.Begin(first, count, zeroes: random.Next(8) == 0, forceUnitAccess: random.Next(10) == 0);
             RequestFlags flags = change.ForceUnitAccess ? RequestFlags.ForceUnitAccess : RequestFlags.None;
             BlockStatus status = change.Zeroes
                 ? await guest.WriteZeroesAsync(new(first * CrashImage.SectorBytes, (long)count * CrashImage.SectorBytes), flags)

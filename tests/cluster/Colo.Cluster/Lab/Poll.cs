@@ -2,23 +2,23 @@ using System.Diagnostics;
 
 namespace Colo.Cluster.Lab;
 
-/// <summary>Waits for conditions of a cluster. The bounds are hang detectors; what a scenario promises about time it measures itself.</summary>
-internal static class Patience
+/// <summary>Waits for conditions in the cluster. The timeouts only detect hangs.</summary>
+internal static class Poll
 {
     /// <summary>Above what any single step takes on a busy two-core machine.</summary>
-    public static readonly TimeSpan Step = TimeSpan.FromSeconds(90);
+    public static readonly TimeSpan StepTimeout = TimeSpan.FromSeconds(90);
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
-    /// <param name="condition">Null: fulfilled. Otherwise what is the case instead, for the message.</param>
+    /// <param name="condition">Returns null if the condition holds, or else a description of the current state.</param>
     public static async Task UntilAsync(string what, Func<Task<string?>> condition, TimeSpan? within = null)
     {
         long start = Stopwatch.GetTimestamp();
         while (await condition() is { } instead)
         {
-            if (Stopwatch.GetElapsedTime(start) > (within ?? Step))
+            if (Stopwatch.GetElapsedTime(start) > (within ?? StepTimeout))
             {
-                throw new TimeoutException($"not within {within ?? Step}: {what}; instead: {instead}");
+                throw new TimeoutException($"timed out after {within ?? StepTimeout}: {what}; instead: {instead}");
             }
 
             await Task.Delay(Interval);

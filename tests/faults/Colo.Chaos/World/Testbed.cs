@@ -7,29 +7,26 @@ using Colo.Testing.Local;
 
 namespace Colo.Chaos.World;
 
-/// <summary>
-/// Everything of one run: a real API server (the arbiter), the real operator, three real agents on disks of their own, one volume.
-/// Disposing it ends and removes all of it; what it did not make it does not touch.
-/// </summary>
-internal sealed class Stage : IAsyncDisposable
+/// <summary>The API server (the arbiter), the operator, three agents and the volume of one run. Disposing it removes them.</summary>
+internal sealed class Testbed : IAsyncDisposable
 {
     public const string Volume = "v";
     private const string Namespace = "colo";
     private const int VolumeMebibytes = 16;
     private static readonly string[] NodeNames = ["a", "b", "c"];
 
-    /// <summary>Buffers, images and state: memory, since the machine's disk is not what is tested.</summary>
+    /// <summary>On tmpfs, because the machine's disk is not under test.</summary>
     private readonly TempDirectory directory = new(onTmpfs: true);
-    private readonly Dictionary<string, Victim> agents = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, SupervisedProcess> agents = new(StringComparer.Ordinal);
     private readonly Dictionary<string, FaultyDisk> disks = new(StringComparer.Ordinal);
     private readonly string logs;
     private Links? links;
     private KubeApiServer? api;
-    private Victim? @operator;
+    private SupervisedProcess? @operator;
 
     private readonly bool disksFail;
 
-    private Stage(string logs, bool disksFail) => (this.logs, this.disksFail) = (logs, disksFail);
+    private Testbed(string logs, bool disksFail) => (this.logs, this.disksFail) = (logs, disksFail);
 
     public static IReadOnlyList<string> Nodes => NodeNames;
 
@@ -39,35 +36,32 @@ internal sealed class Stage : IAsyncDisposable
 
     public KubeApiServer Api => api!;
 
-    public Victim Operator => @operator!;
+    public SupervisedProcess Operator => @operator!;
 
-    public IReadOnlyDictionary<string, Victim> Agents => agents;
+    public IReadOnlyDictionary<string, SupervisedProcess> Agents => agents;
 
     public IReadOnlyDictionary<string, FaultyDisk> Disks => disks;
 
     public string Uid { get; private set; } = "";
 
-    /// <param name="logs">Where the programs' logs go.</param>
-    /// <param name="disksFail">Whether the nodes' disks are such as can fail: three programs more for each node.</param>
-    /// <param name="token">Ends it; what was made so far is removed.</param>
-    public static async Task<Stage> SetAsync(string logs, bool disksFail, CancellationToken token)
+    public static async Task<Testbed> StartAsync(string logs, bool disksFail, CancellationToken token)
     {
-        Stage stage = new(logs, disksFail);
+        Testbed testbed = new(logs, disksFail);
         try
         {
-            await stage.BuildAsync(token);
-            return stage;
+            await testbed.BuildAsync(token);
+            return testbed;
         }
         catch
         {
-            await stage.DisposeAsync();
+            await testbed.DisposeAsync();
             throw;
         }
     }
 
     public string GuestSocket(string node) => Path.Combine(Root(node), "s", Uid + ".sock");
 
-    /// <summary>What is on a node's disk, not what its caches say.</summary>
+    /// <summary>The path of a node's disk below the faulty file system.</summary>
     public string DiskFile(string node) => Path.Combine(disks[node].Below, Uid, "disk.raw");
 
     /// <summary>The qcow2 overlays of a node's replica, on its disk and in its memory.</summary>
@@ -75,8 +69,8 @@ internal sealed class Stage : IAsyncDisposable
         new[] { disks[node].Below, Path.Combine(Root(node), "mem") }.Where(System.IO.Directory.Exists)
             .SelectMany(d => System.IO.Directory.EnumerateFiles(d, "*.qcow2", SearchOption.AllDirectories));
 
-    /// <summary>The arbiter's record; null: it does not answer now.</summary>
-    public async Task<VolumeRecord?> LookAsync()
+    /// <summary>Reads the record. Returns null if the API server does not answer.</summary>
+    public async Task<VolumeRecord?> ReadRecordAsync()
     {
         try
         {
@@ -89,8 +83,8 @@ internal sealed class Stage : IAsyncDisposable
         }
     }
 
-    /// <summary>Asks for a switchover; not answered where the arbiter is away.</summary>
-    public async Task AskForSwitchoverAsync(string node)
+    /// <summary>Requests a switchover. The request is lost if the API server is down.</summary>
+    public async Task RequestSwitchoverAsync(string node)
     {
         JsonNode patch = JsonNode.Parse($$"""{"metadata": {"annotations": {"colo.dev/switchover": "{{node}}"} } }""")!;
         try
@@ -99,11 +93,10 @@ internal sealed class Stage : IAsyncDisposable
         }
         catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException)
         {
-            // A person would see it fail, too.
+            // The API server is down, which is one of the faults.
         }
     }
 
-    /// <summary>Of the last look, whole.</summary>
     public async Task<string> DescribeAsync() =>
         (await Tool.RunAsync("timeout", "10", await KubePrograms.PathOfAsync("kubectl"), "--kubeconfig", api!.AdminKubeconfig, "get", "replicatedvolume", "-n", Namespace, Volume, "-o", "yaml")).Output;
 
@@ -114,7 +107,7 @@ internal sealed class Stage : IAsyncDisposable
             await @operator.DisposeAsync();
         }
 
-        foreach (Victim agent in agents.Values)
+        foreach (SupervisedProcess agent in agents.Values)
         {
             await agent.DisposeAsync();
         }
@@ -188,7 +181,7 @@ internal sealed class Stage : IAsyncDisposable
         MetricsAddress = $"{links.AddressOf(node)}:9543",
     }.Arguments("--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace);
 
-    /// <summary>The CRD, and of the chart what says who may do what.</summary>
+    /// <summary>Installs the CRD and the chart's RBAC rules.</summary>
     private async Task<(string Operator, string Agent)> InstallAsync()
     {
         Kubectl admin = api!.Admin;
@@ -209,8 +202,8 @@ internal sealed class Stage : IAsyncDisposable
     }
 }
 
-/// <summary>What the arbiter holds of the volume.</summary>
-/// <param name="Switchover">When a switchover that was asked for was done; null: the last request was none, or came to nothing.</param>
+/// <summary>The volume's record, as read from its status.</summary>
+/// <param name="Switchover">Time of the last request if it was a fulfilled switchover, or else null.</param>
 internal sealed record VolumeRecord(long Term, string? Primary, string? Secondary, string? SecondaryState, string? Phase, string? Switchover)
 {
     public static VolumeRecord Parse(JsonNode volume)

@@ -4,21 +4,20 @@ using Colo.Testing;
 namespace Colo.Chaos.World;
 
 /// <summary>
-/// An agent or the operator: one program of the product that is killed and started again at one place of the network. What its lives
-/// said goes to one log file. Only this class ends it: an end that nobody asked for is <see cref="Crash"/>.
+/// An agent or operator that the run kills and restarts. All its output goes to one log file. Any other exit is a <see cref="Crash"/>.
 /// </summary>
-internal sealed class Victim(Links links, string place, string program, IReadOnlyList<string> arguments, string logPath) : IAsyncDisposable
+internal sealed class SupervisedProcess(Links links, string place, string program, IReadOnlyList<string> arguments, string logPath) : IAsyncDisposable
 {
     private readonly SemaphoreSlim changing = new(1);
     private RunningTool? life;
 
     public string Place => place;
 
-    public int Lives { get; private set; }
+    public int Starts { get; private set; }
 
-    /// <summary>Null: it runs, or was killed by us.</summary>
+    /// <summary>Null if the process runs or was killed on purpose.</summary>
     public string? Crash => life is { Process.HasExited: true } ended
-        ? string.Create(CultureInfo.InvariantCulture, $"{place} ended by itself with {ended.Process.ExitCode}") : null;
+        ? string.Create(CultureInfo.InvariantCulture, $"{place} exited unexpectedly with status {ended.Process.ExitCode}") : null;
 
     public async Task EnsureStartedAsync()
     {
@@ -29,7 +28,7 @@ internal sealed class Victim(Links links, string place, string program, IReadOnl
             {
                 (string file, IReadOnlyList<string> words) = links.In(place, program, arguments);
                 life = RunningTool.Start(file, words);
-                Lives++;
+                Starts++;
             }
         }
         finally
@@ -38,13 +37,13 @@ internal sealed class Victim(Links links, string place, string program, IReadOnl
         }
     }
 
-    /// <summary>SIGKILL; also where it is stopped.</summary>
+    /// <summary>Sends SIGKILL, which also works on a frozen process.</summary>
     public async Task KillAsync()
     {
         await changing.WaitAsync();
         try
         {
-            // One that crashed stays, to be told of.
+            // Keep a crashed process, so that it is reported.
             if (life is { Process.HasExited: false } alive)
             {
                 alive.Process.Kill();
@@ -66,7 +65,7 @@ internal sealed class Victim(Links links, string place, string program, IReadOnl
             int pid = frozen.Pid;
             await Signal.SendAsync(pid, "STOP");
 
-            // A later life has another pid.
+            // A restarted process has another PID.
             return () => life == frozen ? Signal.SendAsync(pid, "CONT") : Task.CompletedTask;
         }
 
@@ -94,5 +93,5 @@ internal sealed class Victim(Links links, string place, string program, IReadOnl
     }
 
     private Task WriteLogAsync(RunningTool ended) =>
-        File.AppendAllTextAsync(logPath, string.Create(CultureInfo.InvariantCulture, $"---- life {Lives}\n{ended.Output}{ended.Error}"));
+        File.AppendAllTextAsync(logPath, string.Create(CultureInfo.InvariantCulture, $"---- life {Starts}\n{ended.Output}{ended.Error}"));
 }

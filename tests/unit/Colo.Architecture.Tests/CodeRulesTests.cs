@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Rules on how the code is written that a machine can hold.</summary>
-public sealed partial class HouseRulesTests
+/// <summary>Coding rules that a test can enforce.</summary>
+public sealed partial class CodeRulesTests
 {
     /// <summary>A simulator drives these with its own clock.</summary>
     private static readonly string[] TimedByTheirCaller =
@@ -31,7 +31,7 @@ public sealed partial class HouseRulesTests
             .ShouldBeEmpty();
     }
 
-    /// <summary>They succeed also if fsync fails. FileSync.Flush of Colo.Linux does not.</summary>
+    /// <summary>.NET's calls succeed even if fsync fails. Use FileSync.Flush of Colo.Linux.</summary>
     [Fact]
     public void No_call_of_NET_syncs_a_file() =>
         Lines(Path.Combine(Repository.Root, "src"), SilentSync()).ShouldBeEmpty();
@@ -40,8 +40,9 @@ public sealed partial class HouseRulesTests
     public void Time_comes_from_the_TimeProvider_that_was_handed_in(string project) =>
         Lines(Folder(project), Clock()).ShouldBeEmpty();
 
-    /// <summary>Colo.Nbd measures microseconds on its sockets (how long to look before it sleeps, how long a request took); nothing
-    /// else is decided by it, and no simulator drives a socket.</summary>
+    /// <summary>
+    /// Colo.Nbd may time its busy polling and its requests. No other decision depends on that, and the simulator uses no sockets.
+    /// </summary>
     [Theory, MemberData(nameof(ProjectsWithoutAClock))]
     public void A_stopwatch_only_measures_sockets(string project) =>
         (project == "Colo.Nbd" ? [] : Lines(Folder(project), Watch())).ShouldBeEmpty();
