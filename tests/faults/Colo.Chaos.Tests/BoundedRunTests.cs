@@ -10,9 +10,11 @@ public sealed class BoundedRunTests(ITestOutputHelper output)
     [Fact]
     public async Task Whatever_happens_to_agents_operator_arbiter_links_and_disks_no_acknowledged_write_is_lost()
     {
-        ToolResult result = await Tool.RunAsync("dotnet", [Program, "--seed", "2", "--rounds", "3", "--seconds", "40"], TimeSpan.FromMinutes(8));
+        ToolResult result = await Tool.RunAsync(
+            "dotnet", [Program, "--seed", "2", "--rounds", "3", "--seconds", "40"], TimeSpan.FromMinutes(8));
         output.WriteLine(result.Output);
-        string wrong = string.Join('\n', result.Output.Split('\n').Where(l => l.Contains("WRONG", StringComparison.Ordinal)).Append(result.Error));
+        string wrong = string.Join(
+            '\n', result.Output.Split('\n').Where(l => l.Contains("WRONG", StringComparison.Ordinal)).Append(result.Error));
         result.ExitCode.ShouldBe(0, wrong);
         result.Output.ShouldContain("writes acknowledged");
     }

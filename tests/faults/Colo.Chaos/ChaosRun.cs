@@ -82,12 +82,14 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         return report;
     }
 
-    private async Task RunRoundAsync(int round, Testbed testbed, RecordWatch watch, Injector injector, RoundChecks checks, CancellationToken token)
+    private async Task RunRoundAsync(
+        int round, Testbed testbed, RecordWatch watch, Injector injector, RoundChecks checks, CancellationToken token)
     {
         report.Round = round;
         IReadOnlyList<Fault> faults = FaultSchedule.Round(plan.Seed, round, testbed.Links.IsIsolated);
         VolumeRecord before = watch.Last!;
-        log(string.Create(CultureInfo.InvariantCulture, $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
+        log(string.Create(CultureInfo.InvariantCulture,
+            $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
         guests.Start(testbed, round);
         TimeSpan healed;
         try
@@ -125,9 +127,11 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
     private static async Task<VolumeRecord> ProtectedAsync(Testbed testbed, RecordWatch watch, CancellationToken token)
     {
         // Read the record again, because the last reading may predate the healing.
-        await UntilAsync(testbed, async () => await testbed.ReadRecordAsync() is { Phase: "Protected", SecondaryState: "InSync" }, "the volume is Protected", token);
+        await UntilAsync(testbed, async () => await testbed.ReadRecordAsync() is { Phase: "Protected", SecondaryState: "InSync" },
+            "the volume is Protected", token);
         VolumeRecord? record = null;
-        await UntilAsync(testbed, async () => (record = await testbed.ReadRecordAsync()) is { Secondary: not null } && watch.Last is not null, "the arbiter answers", token);
+        await UntilAsync(testbed, async () =>
+            (record = await testbed.ReadRecordAsync()) is { Secondary: not null } && watch.Last is not null, "the arbiter answers", token);
         return record!;
     }
 
@@ -140,7 +144,8 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         while (!await condition())
         {
             token.ThrowIfCancellationRequested();
-            if (testbed.Agents.Values.Append(testbed.Operator).Select(v => v.Crash).Concat(testbed.Disks.Values.Select(d => d.Crash)).FirstOrDefault(c => c is not null) is { } crash)
+            if (testbed.Agents.Values.Append(testbed.Operator).Select(v => v.Crash).Concat(testbed.Disks.Values.Select(d => d.Crash))
+                .FirstOrDefault(c => c is not null) is { } crash)
             {
                 throw new TimeoutException(crash);
             }

@@ -8,7 +8,8 @@ Option<int> rounds = new("--rounds") { DefaultValueFactory = _ => 20, Descriptio
 Option<int?> seed = new("--seed") { Description = "Seed of the fault schedule (default: random)" };
 Option<int> first = new("--first-round") { DefaultValueFactory = _ => 0, Description = "Number of the first round" };
 Option<int> seconds = new("--seconds") { DefaultValueFactory = _ => 86_400, Description = "Start no round after this time" };
-RootCommand command = new("Injects random faults into agents, operator and API server, and checks every write. Network and disk faults need root.")
+RootCommand command = new(
+    "Injects random faults into agents, operator and API server, and checks every write. Network and disk faults need root.")
 {
     rounds, seed, first, seconds,
 };
@@ -16,7 +17,8 @@ command.SetAction(async (arguments, token) =>
 {
     int seeded = arguments.GetValue(seed) ?? Random.Shared.Next();
     ChaosPlan plan = new(arguments.GetValue(rounds), seeded, arguments.GetValue(first), TimeSpan.FromSeconds(arguments.GetValue(seconds)));
-    string logs = Path.Combine(Built.Repository, "artifacts", "chaos", string.Create(CultureInfo.InvariantCulture, $"{DateTime.UtcNow:HHmmss}-{seeded}"));
+    string logs = Path.Combine(
+        Built.Repository, "artifacts", "chaos", string.Create(CultureInfo.InvariantCulture, $"{DateTime.UtcNow:HHmmss}-{seeded}"));
     Directory.CreateDirectory(logs);
     void Say(string line)
     {

@@ -14,7 +14,8 @@ internal sealed class Corpus
     {
         string path = Path.Combine(folder, target);
         List<byte[]> seeds = [];
-        foreach (string file in Directory.Exists(path) ? Directory.GetFiles(path).Order(StringComparer.Ordinal) : Enumerable.Empty<string>())
+        foreach (string file in Directory.Exists(path)
+            ? Directory.GetFiles(path).Order(StringComparer.Ordinal) : Enumerable.Empty<string>())
         {
             if (!Path.GetFileName(file).StartsWith('_'))
             {

@@ -28,7 +28,8 @@ public sealed class ModelTests
     [Fact]
     public void A_call_of_a_killed_process_may_have_happened()
     {
-        SystemCallLog log = Read(Open("f"), $"1 2.0 pwrite64(7{Fd("f")}, {Hex("ab")}, 2, 0 <unfinished ...>", "1 3.0 +++ killed by SIGKILL +++");
+        SystemCallLog log = Read(
+            Open("f"), $"1 2.0 pwrite64(7{Fd("f")}, {Hex("ab")}, 2, 0 <unfinished ...>", "1 3.0 +++ killed by SIGKILL +++");
         HashSet<string> seen = Torn(log, "f");
         seen.ShouldBe(["(none)", "", "ab", "00"], ignoreOrder: true);
     }
@@ -68,7 +69,8 @@ public sealed class ModelTests
         seen.ShouldContain(new string('a', 512));
         seen.ShouldContain(new string('0', 512) + new string('b', 512));
         seen.ShouldAllBe(s => s.Replace("a", "").Replace("b", "").Replace("0", "").Length == 0);
-        Torn(Read(Open("f"), SyncRoot(), $"1 1.1 pwritev2(7{Fd("f")}, [{{iov_base={Hex(two)}, iov_len=1024}}], 1, 0, RWF_DSYNC) = 1024"), "f")
+        Torn(Read(Open("f"), SyncRoot(), $"1 1.1 pwritev2(7{Fd("f")}, [{{iov_base={Hex(two)}, iov_len=1024}}], 1, 0, RWF_DSYNC) = 1024"),
+            "f")
             .ShouldBe([two]);
     }
 

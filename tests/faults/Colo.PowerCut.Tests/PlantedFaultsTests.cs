@@ -41,22 +41,26 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
             using TempDirectory directory = new(onTmpfs: true);
             RecordedRun run = await PowerCutTests.RecordOutageAsync(directory.Path, seed);
             run.Files.ForgetSyncs(
-                (path, change) => path.EndsWith("lineage.map", StringComparison.Ordinal) && change.Offset >= LineageMapFile.MapAt && run.TimeOf(change.Begin) >= run.Started,
+                (path, change) => path.EndsWith("lineage.map", StringComparison.Ordinal) && change.Offset >= LineageMapFile.MapAt
+                    && run.TimeOf(change.Begin) >= run.Started,
                 _ => false);
             using Machine machine = new(run);
-            fault = await new RecoveryChecker(run, machine).PairFaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1), ResyncMode.Unspecified);
+            fault = await new RecoveryChecker(run, machine)
+                .PairFaultAsync(new("a", run.Log.StepTimes.Count - 1, CutKind.NothingMore, Seed: 1), ResyncMode.Unspecified);
         }
 
         fault.ShouldNotBeNull().ShouldContain("mismatch");
     }
 
-    private async Task<string> FirstFaultAsync(string node, CutKind kind, Func<string, bool>? content = null, Func<string, bool>? names = null)
+    private async Task<string> FirstFaultAsync(
+        string node, CutKind kind, Func<string, bool>? content = null, Func<string, bool>? names = null)
     {
         recording.Run.Take(recording.Run.Log);
         recording.Run.Files.ForgetSyncs((path, _) => content?.Invoke(path) == true, names ?? (_ => false));
         RecoveryChecker checker = new(recording.Run, recording.Machine);
         Random random = new(1);
-        foreach (Cut cut in new CutPlan(recording.Run, random, MaxCuts * 2, everyFlushPoint: false, _ => true).Cuts().Where((_, i) => i % 2 == 0))
+        foreach (Cut cut in new CutPlan(recording.Run, random, MaxCuts * 2, everyFlushPoint: false, _ => true).Cuts()
+            .Where((_, i) => i % 2 == 0))
         {
             if (await checker.FaultAsync(cut with { Node = node, Kind = kind }) is { } fault)
             {

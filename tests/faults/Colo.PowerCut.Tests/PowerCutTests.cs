@@ -24,7 +24,8 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     [Theory]
     [InlineData(BufferMedium.Memory, RecoveryPoint.LatestWrite)]
     [InlineData(BufferMedium.Disk, RecoveryPoint.LastCheckpoint)]
-    public async Task Whatever_a_power_cut_leaves_is_recovered_to_what_was_flushed_or_refused(BufferMedium medium, RecoveryPoint recoveryPoint)
+    public async Task Whatever_a_power_cut_leaves_is_recovered_to_what_was_flushed_or_refused(
+        BufferMedium medium, RecoveryPoint recoveryPoint)
     {
         int points = Number(PointsVariable, UsualPoints);
         int seed = Number(SeedVariable, Random.Shared.Next());
@@ -65,9 +66,12 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         Directory.Delete(root, recursive: true);
         plan.Covered.ShouldBe(IsEveryFlushPointAsked ? plan.FlushPoints : plan.Covered);
         output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"""
-            {medium}, {recoveryPoint}, seed {seed}: {run.Log.Calls.Count} calls recorded in {recording.TotalSeconds:F1} s, {run.Files.Changes} changes of files,
+            {medium}, {recoveryPoint}, seed {seed}: {run.Log.Calls.Count} calls recorded in {recording.TotalSeconds:F1} s,
+            {run.Files.Changes} changes of files,
             {run.History.Changes} changes and {run.History.Flushes} flushes of the guest.
-            {plan.FlushPoints} flush points, {plan.Covered} of them cut; {done.Values.Sum()} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s: {Counts(done)}; {overlays} pairs of overlays checked
+            {plan.FlushPoints} flush points, "
+                + $"{plan.Covered} of them cut; {done.Values.Sum()} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s:
+            {Counts(done)}; {overlays} pairs of overlays checked
             """));
     }
 
@@ -87,7 +91,8 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             RecoveryChecker checker = new(run, machine);
             foreach (Cut cut in plan.Cuts())
             {
-                (await checker.PairFaultAsync(cut, ResyncMode.Unspecified)).ShouldBeNull($"seed {seed}, point {made}; the recording is kept in {root}");
+                (await checker.PairFaultAsync(cut, ResyncMode.Unspecified))
+                    .ShouldBeNull($"seed {seed}, point {made}; the recording is kept in {root}");
                 made++;
             }
 

@@ -48,7 +48,8 @@ public sealed class GuestWriterTests : IDisposable
 
     private async Task<RunningTool> ServeAsync(params string[] plugin)
     {
-        RunningTool server = RunningTool.Start("nbdkit", ["-f", "-U", directory.File("nbd"), "-P", directory.File("pid"), .. plugin, "size=4M"]);
+        RunningTool server = RunningTool.Start(
+            "nbdkit", ["-f", "-U", directory.File("nbd"), "-P", directory.File("pid"), .. plugin, "size=4M"]);
         await Eventually.TrueAsync(() => File.Exists(directory.File("pid")), "nbdkit listens");
         return server;
     }

@@ -15,12 +15,15 @@ internal static class BenchCommand
     public static void AddTo(RootCommand root)
     {
         Option<bool> quick = new("--quick") { Description = "A few minutes: short runs, the disk only sampled (default)" };
-        Option<bool> full = new("--full") { Description = "Half an hour: longer runs, more rounds, every job on tmpfs and on disk, buffers up to 1 GiB" };
-        Option<string[]> only = new("--only") { Description = $"Only these experiments: {string.Join(", ", Experiments)}", AllowMultipleArgumentsPerToken = true };
+        Option<bool> full = new(
+            "--full") { Description = "Half an hour: longer runs, more rounds, every job on tmpfs and on disk, buffers up to 1 GiB" };
+        Option<string[]> only = new(
+            "--only") { Description = $"Only these experiments: {string.Join(", ", Experiments)}", AllowMultipleArgumentsPerToken = true };
         only.AcceptOnlyFromAmong(Experiments);
         Option<string[]> media = new("--medium") { Description = "Only on: tmpfs, disk", AllowMultipleArgumentsPerToken = true };
         media.AcceptOnlyFromAmong("tmpfs", "disk");
-        Option<string> output = new("--output") { Description = "Folder for bench.json and bench.svg", DefaultValueFactory = _ => Path.Combine("artifacts", "bench") };
+        Option<string> output = new("--output") { Description = "Folder for bench.json and bench.svg",
+            DefaultValueFactory = _ => Path.Combine("artifacts", "bench") };
         root.Add(quick);
         root.Add(full);
         root.Add(only);
@@ -42,11 +45,13 @@ internal static class BenchCommand
         List<FirstTouchResult> firstTouch = [];
         List<PauseResult> pauses = [];
 
-        foreach (Medium medium in new[] { Medium.Tmpfs, Medium.Disk }.Where(medium => mediaNames.Contains(medium.Name, StringComparer.Ordinal)))
+        foreach (Medium medium in new[] { Medium.Tmpfs, Medium.Disk }.Where(
+            medium => mediaNames.Contains(medium.Name, StringComparer.Ordinal)))
         {
             Directory.CreateDirectory(medium.Root);
             bool sampled = medium == Medium.Disk && !plan.AllJobsOnDisk;
-            IReadOnlyList<FioJob> jobs = sampled ? [.. FioJob.All.Where(job => job.ReadWrite.EndsWith("write", StringComparison.Ordinal))] : FioJob.All;
+            IReadOnlyList<FioJob> jobs = sampled
+                ? [.. FioJob.All.Where(job => job.ReadWrite.EndsWith("write", StringComparison.Ordinal))] : FioJob.All;
             int rounds = medium == Medium.Disk ? plan.DiskRounds : plan.Rounds;
             if (experiments.Contains("replicated"))
             {
@@ -55,7 +60,8 @@ internal static class BenchCommand
 
             if (experiments.Contains("unreplicated"))
             {
-                steady.AddRange(await SteadyState.RunAsync("unreplicated", StackRecipes.Unreplicated, medium, jobs, rounds, plan, progress));
+                steady.AddRange(
+                    await SteadyState.RunAsync("unreplicated", StackRecipes.Unreplicated, medium, jobs, rounds, plan, progress));
             }
 
             if (experiments.Contains("first-touch"))
@@ -75,7 +81,8 @@ internal static class BenchCommand
         IAnsiConsole console = AnsiConsole.Console;
         console.Profile.Width = Math.Max(console.Profile.Width, 140);
         Tables.Print(console, report);
-        console.WriteLine($"load average before: {machine.LoadBefore}; figures: {Path.Combine(output, "bench.json")}, picture: {Path.Combine(output, "bench.svg")}");
+        console.WriteLine($"load average before: {machine.LoadBefore}; "
+            + $"figures: {Path.Combine(output, "bench.json")}, picture: {Path.Combine(output, "bench.svg")}");
         return 0;
     }
 }

@@ -20,8 +20,10 @@ internal sealed partial record OperatorUsage(double CpuSeconds, long ResidentByt
         }
 
         string[] stat = (await File.ReadAllTextAsync($"/proc/{process.Pid}/stat")).Split(") ")[^1].Split(' ');
-        double cpu = (double.Parse(stat[11], CultureInfo.InvariantCulture) + double.Parse(stat[12], CultureInfo.InvariantCulture)) / TicksPerSecond;
-        string resident = (await File.ReadAllLinesAsync($"/proc/{process.Pid}/status")).Single(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
+        double cpu =
+            (double.Parse(stat[11], CultureInfo.InvariantCulture) + double.Parse(stat[12], CultureInfo.InvariantCulture)) / TicksPerSecond;
+        string resident = (await File.ReadAllLinesAsync($"/proc/{process.Pid}/status"))
+            .Single(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
         string text = await process.GetAsync("/metrics");
         double calls = RequestCounters().Matches(text).Sum(m => double.Parse(m.Groups["count"].ValueSpan, CultureInfo.InvariantCulture));
         return new OperatorUsage(cpu, long.Parse(Digits().Match(resident).ValueSpan, CultureInfo.InvariantCulture) << 10, calls);

@@ -6,7 +6,8 @@ using Spectre.Console;
 
 Option<int> volumes = new("--volumes") { DefaultValueFactory = _ => 2000, Description = "ReplicatedVolumes" };
 Option<int> nodes = new("--nodes") { DefaultValueFactory = _ => 200, Description = "number of simulated nodes" };
-Option<int> victim = new("--victim-primaries") { DefaultValueFactory = _ => 20, Description = "primaries on the node that loses its power" };
+Option<int> victim = new(
+    "--victim-primaries") { DefaultValueFactory = _ => 20, Description = "primaries on the node that loses its power" };
 Option<int> rest = new("--rest") { DefaultValueFactory = _ => 30, Description = "seconds to watch the operator at rest" };
 RootCommand command = new("The operator at scale: a real API server and operator, simulated agents. Writes artifacts/scale/scale.json.")
 {
@@ -29,7 +30,8 @@ command.SetAction(async (arguments, _) =>
     Row("node lost: operator's API calls per failover", $"{result.FailoverApiCallsPerVolume:0.0}");
     AnsiConsole.Write(table);
     Directory.CreateDirectory("artifacts/scale");
-    await File.WriteAllTextAsync("artifacts/scale/scale.json", JsonSerializer.Serialize(result, new JsonSerializerOptions { WriteIndented = true }));
+    await File.WriteAllTextAsync(
+        "artifacts/scale/scale.json", JsonSerializer.Serialize(result, new JsonSerializerOptions { WriteIndented = true }));
     return 0;
 });
 return await command.Parse(args).InvokeAsync();

@@ -35,16 +35,19 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
         await using KubeApiServer api = await KubeApiServer.StartAsync();
         (await api.Admin.RunAsync("apply", "--validate=false", "-k", Path.Combine(Built.Repository, "crds"))).EnsureSuccess();
         (await api.Admin.RunAsync("create", "namespace", SimulatedFleet.Namespace)).EnsureSuccess();
-        (await api.Admin.RunAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s")).EnsureSuccess();
+        (await api.Admin.RunAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s"))
+            .EnsureSuccess();
         using Kubernetes client = new(KubernetesClientConfiguration.BuildConfigFromConfigFile(api.AdminKubeconfig));
         await using SimulatedFleet fleet = new(client, plan.Nodes);
         await fleet.StartAsync();
         say($"{plan.Nodes} agents serve; creating {plan.Volumes} volumes");
-        await using OperatorProcess @operator = OperatorProcess.Start(["--kubeconfig", api.AdminKubeconfig, "--namespace", SimulatedFleet.Namespace]);
+        await using OperatorProcess @operator = OperatorProcess.Start(
+            ["--kubeconfig", api.AdminKubeconfig, "--namespace", SimulatedFleet.Namespace]);
         long start = Stopwatch.GetTimestamp();
         await CreateVolumesAsync(client);
         say($"created after {Since(start):0} s");
-        await UntilAsync(@operator, async () => (await VolumesAsync(client)).Count(v => Phase(v) == "Protected"), plan.Volumes, "Protected");
+        await UntilAsync(
+            @operator, async () => (await VolumesAsync(client)).Count(v => Phase(v) == "Protected"), plan.Volumes, "Protected");
         double convergence = Since(start);
         OperatorUsage converged = await OperatorUsage.ReadAsync(@operator);
 
@@ -76,14 +79,16 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
 
     /// <summary>The first volumes name the victim as their primary. The operator places the others.</summary>
     private async Task CreateVolumesAsync(IKubernetes client) =>
-        await Parallel.ForEachAsync(Enumerable.Range(0, plan.Volumes), new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (i, token) =>
+        await Parallel.ForEachAsync(
+            Enumerable.Range(0, plan.Volumes), new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (i, token) =>
         {
             string placement = i < plan.VictimPrimaries ? """, "placement": {"primaryNode": "node-000"}""" : "";
             JsonElement volume = JsonElement.Parse($$"""
                 {"apiVersion": "colo.dev/v1alpha1", "kind": "ReplicatedVolume", "metadata": {"name": "v{{i.ToString("0000", CultureInfo.InvariantCulture)}}"},
                  "spec": {"size": "1Gi"{{placement}}} }
                 """);
-            await client.CustomObjects.CreateNamespacedCustomObjectAsync(volume, "colo.dev", "v1alpha1", "default", "replicatedvolumes", cancellationToken: token);
+            await client.CustomObjects.CreateNamespacedCustomObjectAsync(
+                volume, "colo.dev", "v1alpha1", "default", "replicatedvolumes", cancellationToken: token);
         });
 
     private async Task UntilAsync(OperatorProcess @operator, Func<Task<int>> count, int wanted, string what)
@@ -117,7 +122,8 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
     private static async Task<IReadOnlyList<JsonNode>> VolumesAsync(IKubernetes client)
     {
         // From the API server's cache: the measurement must not load etcd.
-        object list = await client.CustomObjects.ListClusterCustomObjectAsync("colo.dev", "v1alpha1", "replicatedvolumes", resourceVersion: "0");
+        object list = await client.CustomObjects.ListClusterCustomObjectAsync(
+            "colo.dev", "v1alpha1", "replicatedvolumes", resourceVersion: "0");
         return [.. JsonNode.Parse(((JsonElement)list).GetRawText())!["items"]!.AsArray().Select(i => i!)];
     }
 }

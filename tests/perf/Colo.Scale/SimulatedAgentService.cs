@@ -6,7 +6,8 @@ namespace Colo.Scale;
 /// <summary>The gRPC service of all simulated agents. The local port identifies the node.</summary>
 internal sealed class SimulatedAgentService(SimulatedFleet fleet) : Contracts.Agent.AgentBase
 {
-    public override Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) => Task.FromResult(Node(context).Prepare(request));
+    public override Task<PrepareReply> Prepare(PrepareRequest request, ServerCallContext context) =>
+        Task.FromResult(Node(context).Prepare(request));
 
     public override Task<VolumeStatus> Start(StartRequest request, ServerCallContext context) =>
         Node(context).StartAsync(request.Volume, request.Peer?.Node ?? "");
@@ -17,7 +18,8 @@ internal sealed class SimulatedAgentService(SimulatedFleet fleet) : Contracts.Ag
     public override Task<CheckpointReply> Checkpoint(CheckpointRequest request, ServerCallContext context) =>
         Task.FromResult(Node(context).Checkpoint(request.Volume));
 
-    public override Task<VolumeStatus> Stop(StopRequest request, ServerCallContext context) => Task.FromResult(Node(context).Promote(request.Volume));
+    public override Task<VolumeStatus> Stop(StopRequest request, ServerCallContext context) =>
+        Task.FromResult(Node(context).Promote(request.Volume));
 
     public override Task<ReleaseReply> Release(ReleaseRequest request, ServerCallContext context)
     {
@@ -31,9 +33,11 @@ internal sealed class SimulatedAgentService(SimulatedFleet fleet) : Contracts.Ag
         return Task.FromResult(new DeleteReply());
     }
 
-    public override Task<GetErrorReply> GetError(GetErrorRequest request, ServerCallContext context) => Task.FromResult(new GetErrorReply());
+    public override Task<GetErrorReply> GetError(GetErrorRequest request, ServerCallContext context) =>
+        Task.FromResult(new GetErrorReply());
 
-    public override Task<StatusReply> Status(StatusRequest request, ServerCallContext context) => Task.FromResult(Node(context).Status(request.Uid));
+    public override Task<StatusReply> Status(StatusRequest request, ServerCallContext context) =>
+        Task.FromResult(Node(context).Status(request.Uid));
 
     public override async Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context)
     {

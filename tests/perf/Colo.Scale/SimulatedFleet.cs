@@ -46,7 +46,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
 
     public async Task StartAsync()
     {
-        WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(new WebApplicationOptions { Args = ["--hostBuilder:reloadConfigOnChange=false"] });
+        WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(
+            new WebApplicationOptions { Args = ["--hostBuilder:reloadConfigOnChange=false"] });
         builder.Logging.ClearProviders();
         builder.Services.AddGrpc();
         builder.Services.AddSingleton(this);
@@ -80,7 +81,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
                 return false;
             }
 
-            if (current.SecondaryState == state || (await record.TryReplaceAsync(current, current with { SecondaryState = state }, stop.Token)).Done)
+            if (current.SecondaryState == state
+                || (await record.TryReplaceAsync(current, current with { SecondaryState = state }, stop.Token)).Done)
             {
                 return true;
             }
@@ -102,7 +104,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
     private async ValueTask CreateAsync(SimulatedNode node, CancellationToken token)
     {
         await client.CoreV1.CreateNodeAsync(
-            new V1Node { Metadata = new() { Name = node.Name, Labels = new Dictionary<string, string> { ["kubernetes.io/hostname"] = node.Name } } },
+            new V1Node { Metadata = new() { Name = node.Name,
+                Labels = new Dictionary<string, string> { ["kubernetes.io/hostname"] = node.Name } } },
             cancellationToken: token);
         await client.CoordinationV1.CreateNamespacedLeaseAsync(Lease(node, null), Namespace, cancellationToken: token);
     }
@@ -111,7 +114,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
     {
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token, node.PowerLost);
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(1));
-        V1Lease lease = await client.CoordinationV1.ReadNamespacedLeaseAsync("colo-agent-" + node.Name, Namespace, cancellationToken: token);
+        V1Lease lease = await client.CoordinationV1.ReadNamespacedLeaseAsync(
+            "colo-agent-" + node.Name, Namespace, cancellationToken: token);
         while (!end.IsCancellationRequested)
         {
             try
@@ -135,7 +139,8 @@ internal sealed class SimulatedFleet : IAsyncDisposable
             Name = "colo-agent-" + node.Name,
             NamespaceProperty = Namespace,
             ResourceVersion = version,
-            Labels = new Dictionary<string, string> { ["app.kubernetes.io/name"] = "colo-operator", ["app.kubernetes.io/component"] = "agent" },
+            Labels =
+                new Dictionary<string, string> { ["app.kubernetes.io/name"] = "colo-operator", ["app.kubernetes.io/component"] = "agent" },
             Annotations = new Dictionary<string, string>
             {
                 ["colo.dev/grpc-address"] = node.Address,

@@ -167,7 +167,8 @@ internal sealed class SimulatedNode(string name, string address, SimulatedFleet 
 
         foreach (SimulatedReplica replica in orphaned)
         {
-            if (replica.Role == Role.Primary && await fleet.RecordAsync(replica.Namespace, replica.Name, replica.Uid, replica.Term, SecondaryState.Stale))
+            if (replica.Role == Role.Primary
+                && await fleet.RecordAsync(replica.Namespace, replica.Name, replica.Uid, replica.Term, SecondaryState.Stale))
             {
                 lock (guard)
                 {
@@ -181,7 +182,8 @@ internal sealed class SimulatedNode(string name, string address, SimulatedFleet 
 
     public async Task WatchAsync(IServerStreamWriter<WatchEvent> stream, CancellationToken token)
     {
-        Channel<WatchEvent> events = Channel.CreateBounded<WatchEvent>(new BoundedChannelOptions(4096) { FullMode = BoundedChannelFullMode.DropOldest });
+        Channel<WatchEvent> events = Channel.CreateBounded<WatchEvent>(
+            new BoundedChannelOptions(4096) { FullMode = BoundedChannelFullMode.DropOldest });
         watchers[events] = true;
         try
         {

@@ -38,7 +38,8 @@ public sealed class OperatorProcess : IAsyncDisposable
     /// <summary>Sends SIGTERM and waits for the exit.</summary>
     public async Task TerminateAsync()
     {
-        (await Tool.RunAsync("/bin/kill", "-TERM", process.Pid.ToString(System.Globalization.CultureInfo.InvariantCulture))).EnsureSuccess();
+        (await Tool.RunAsync("/bin/kill", "-TERM", process.Pid.ToString(System.Globalization.CultureInfo.InvariantCulture)))
+            .EnsureSuccess();
         await process.WaitAsync();
     }
 

@@ -3,7 +3,8 @@ using System.Buffers.Binary;
 namespace Colo.Testing;
 
 /// <summary>
-/// Compares the references of a checkpoint buffer with its refcounts, as `qemu-img check` does, but without a process for each image. It reads
+/// Compares the references of a checkpoint buffer with its refcounts, as `qemu-img check` does, but without a process for each image. It
+/// reads
 /// images with extended L2 entries and 16-bit refcounts, without snapshots.
 /// </summary>
 public sealed class Qcow2References

@@ -4,7 +4,8 @@ namespace Colo.Testing;
 /// <param name="Offset">In faketime's syntax, such as +2d or -3h.</param>
 public sealed record SkewedClock(string Offset)
 {
-    private static readonly string Library = Directory.EnumerateFiles("/usr/lib", "libfaketime.so.1", SearchOption.AllDirectories).FirstOrDefault()
+    private static readonly string Library = Directory.EnumerateFiles("/usr/lib", "libfaketime.so.1", SearchOption.AllDirectories)
+        .FirstOrDefault()
         ?? throw new FileNotFoundException("libfaketime.so.1 is missing below /usr/lib: install the package faketime");
 
     public IReadOnlyDictionary<string, string> Environment { get; } = new Dictionary<string, string>(StringComparer.Ordinal)

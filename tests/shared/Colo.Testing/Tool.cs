@@ -17,7 +17,8 @@ public static class Tool
     /// <summary>Only detects hangs. It is far above what any tool needs on a busy machine.</summary>
     public static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(120);
 
-    public static async Task<ToolResult> RunAsync(string file, IEnumerable<string> arguments, TimeSpan? timeout = null, string? input = null)
+    public static async Task<ToolResult> RunAsync(
+        string file, IEnumerable<string> arguments, TimeSpan? timeout = null, string? input = null)
     {
         await using RunningTool tool = RunningTool.Start(file, arguments);
         if (input is not null)

@@ -26,7 +26,8 @@ public sealed class DependencyTests
 
     /// <summary>These projects receive their dependencies. Only executables compose them.</summary>
     private static readonly string[] Libraries =
-        ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes"];
+        ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control",
+            "Colo.Kubernetes"];
 
     public static TheoryData<string> AllProjects => [.. Repository.Projects.Keys.Order(StringComparer.Ordinal)];
 
@@ -76,7 +77,8 @@ public sealed class DependencyTests
     [Fact]
     public void Planning_does_no_IO_and_looks_at_no_clock()
     {
-        string[] planning = [.. Repository.SourceFiles(Path.Combine(Repository.Projects["Colo.Control"], "Planning")).Select(Path.GetFileNameWithoutExtension)!];
+        string[] planning = [.. Repository.SourceFiles(Path.Combine(Repository.Projects["Colo.Control"], "Planning"))
+            .Select(Path.GetFileNameWithoutExtension)!];
         NetArchTest.Rules.TestResult result = Types.InAssembly(Repository.Assembly("Colo.Control"))
             .That().HaveNameMatching($"^({string.Join('|', planning)})$")
             .ShouldNot().HaveDependencyOnAny(

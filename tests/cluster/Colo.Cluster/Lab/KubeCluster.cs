@@ -55,7 +55,8 @@ public sealed class KubeCluster : IDisposable
             }
         }
 
-        return (await PodsAsync("operator")).FirstOrDefault(pod => holder?.Split('@')[0] == pod.Name && pod.IsReady) is { } leader ? NodeOf(leader.Node) : null;
+        return (await PodsAsync("operator")).FirstOrDefault(pod => holder?.Split('@')[0] == pod.Name && pod.IsReady) is { } leader
+            ? NodeOf(leader.Node) : null;
     }
 
     internal Task StopApiServerAsync() => ClusterSettings.ScriptAsync("control.sh", "stop", "kube-apiserver");
@@ -65,7 +66,8 @@ public sealed class KubeCluster : IDisposable
     /// <param name="component">agent or operator.</param>
     internal async Task<IReadOnlyList<Pod>> PodsAsync(string component)
     {
-        JsonNode found = await kubectl.JsonAsync("-n", ClusterSettings.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}");
+        JsonNode found = await kubectl.JsonAsync(
+            "-n", ClusterSettings.Namespace, "get", "pods", "-l", $"app.kubernetes.io/component={component}");
         return [.. found["items"]!.AsArray().Select(Pod.Parse!)];
     }
 

@@ -31,7 +31,8 @@ internal sealed record Node(string Name)
     /// <summary>Signals the node's processes whose command line contains the word. Fails if there are none.</summary>
     public async Task SignalAsync(string signal, string word)
     {
-        string[] pids = (await ClusterSettings.ScriptAsync("node.sh", "pids", Name, word)).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        string[] pids = (await ClusterSettings.ScriptAsync("node.sh", "pids", Name, word))
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
         pids.ShouldNotBeEmpty($"{Name} runs no {word}");
         (await Tool.RunAsync("/bin/kill", [$"-{signal}", .. pids])).EnsureSuccess();
     }
@@ -50,7 +51,8 @@ internal sealed record Node(string Name)
     {
         foreach (string[] direction in new[] { new[] { "INPUT", "-s" }, ["OUTPUT", "-d"] })
         {
-            await ClusterSettings.ScriptAsync("node.sh", "sh", Name, "iptables", "-w", verb, direction[0], direction[1], other.Address, "-j", "DROP");
+            await ClusterSettings.ScriptAsync(
+                "node.sh", "sh", Name, "iptables", "-w", verb, direction[0], direction[1], other.Address, "-j", "DROP");
         }
     }
 }

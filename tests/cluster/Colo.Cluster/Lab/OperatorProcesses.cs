@@ -14,7 +14,8 @@ internal sealed class OperatorProcesses
         List<string> pids = [];
         foreach (Node node in nodes)
         {
-            pids.AddRange((await ClusterSettings.ScriptAsync("node.sh", "pids", node.Name, "colo-operator.dll")).Split('\n', StringSplitOptions.RemoveEmptyEntries));
+            pids.AddRange((await ClusterSettings.ScriptAsync("node.sh", "pids", node.Name, "colo-operator.dll"))
+                .Split('\n', StringSplitOptions.RemoveEmptyEntries));
         }
 
         pids.ShouldNotBeEmpty("no operator runs");

@@ -78,12 +78,14 @@ internal static class FailureDump
             ("leases.yaml", ["-n", ClusterSettings.Namespace, "get", "leases", "-o", "yaml"]),
         })
         {
-            ToolResult said = await Tool.RunAsync(kubectl, ["--kubeconfig", ClusterSettings.Kubeconfig, "--request-timeout=10s", .. arguments]);
+            ToolResult said = await Tool.RunAsync(
+                kubectl, ["--kubeconfig", ClusterSettings.Kubeconfig, "--request-timeout=10s", .. arguments]);
             await File.WriteAllTextAsync(Path.Combine(folder, name), said.Output + said.Error);
         }
 
         // The nodes' disks also keep the logs of containers that have exited.
         await Tool.BashAsync(
-            $"cd {ClusterSettings.State}/nodes && for node in *; do mkdir -p {folder}/$node && cp -rL $node/disk/var/log/pods/. {folder}/$node/; done");
+            $"cd {ClusterSettings.State}/nodes && "
+            + $"for node in *; do mkdir -p {folder}/$node && cp -rL $node/disk/var/log/pods/. {folder}/$node/; done");
     }
 }

@@ -66,7 +66,8 @@ internal sealed class Volume : IAsyncDisposable
     public async Task WaitProtectedAsync() =>
         (await Tool.RunAsync(
             await Colo.Testing.Kube.KubePrograms.PathOfAsync("kubectl"),
-            ["--kubeconfig", ClusterSettings.Kubeconfig, "wait", "--for=condition=Protected", "--timeout=90s", $"rvol/{Name}"])).EnsureSuccess();
+            ["--kubeconfig", ClusterSettings.Kubeconfig, "wait", "--for=condition=Protected", "--timeout=90s", $"rvol/{Name}"]))
+                .EnsureSuccess();
 
     public Task<JsonNode> ObjectAsync() => cluster.Kubectl.JsonAsync("get", "rvol", Name);
 
@@ -116,7 +117,8 @@ internal sealed class Volume : IAsyncDisposable
         await cluster.Kubectl.OutputAsync("delete", "--wait=false", "--ignore-not-found", "rvol", Name);
         await Poll.UntilAsync(
             $"{Name} is deleted",
-            async () => (await cluster.Kubectl.RunAsync("get", "rvol", Name, "-o", "jsonpath={.metadata.finalizers}")) is { ExitCode: 0 } there
+            async () =>
+                (await cluster.Kubectl.RunAsync("get", "rvol", Name, "-o", "jsonpath={.metadata.finalizers}")) is { ExitCode: 0 } there
                 ? there.Output : null,
             within);
     }

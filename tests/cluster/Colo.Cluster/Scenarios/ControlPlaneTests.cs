@@ -26,7 +26,8 @@ public sealed class ControlPlaneTests(KubeCluster cluster) : Scenario(cluster)
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
         await using RunningTool watch = RunningTool.Start(
             await KubePrograms.PathOfAsync("kubectl"),
-            ["--kubeconfig", ClusterSettings.Kubeconfig, "get", "rvol", volume.Name, "-w", "-o", "jsonpath={.status.term} {.status.phase}{'\\n'}"]);
+            ["--kubeconfig", ClusterSettings.Kubeconfig, "get", "rvol", volume.Name, "-w", "-o",
+                "jsonpath={.status.term} {.status.phase}{'\\n'}"]);
         await Eventually.TrueAsync(() => watch.Output.Contains("1 Protected", StringComparison.Ordinal), "the watch has begun");
         OperatorProcesses operators = await OperatorProcesses.FindAsync(Cluster.Nodes.Where(node => node != volume.Primary));
 

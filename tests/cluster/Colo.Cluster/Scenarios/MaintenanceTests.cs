@@ -52,7 +52,8 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Agents_restarted_under_load()
     {
         Volume volume = await VolumeAsync();
-        await RollAsync(volume, () => Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "rollout", "restart", "daemonset", AgentSet));
+        await RollAsync(
+            volume, () => Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "rollout", "restart", "daemonset", AgentSet));
     }
 
     [Fact]
@@ -104,12 +105,14 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 
     private async Task RolledOutAsync() => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("kubectl"),
-        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "rollout", "status", "daemonset", AgentSet, "--timeout=200s"],
+        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "rollout", "status", "daemonset", AgentSet,
+            "--timeout=200s"],
         RolloutTimeout)).EnsureSuccess();
 
     private static async Task HelmUpgradeAsync(string tag) => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("helm"),
-        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values",
+        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "upgrade", ClusterSettings.Release,
+            ClusterSettings.Chart, "--reuse-values",
             "--disable-openapi-validation", "--server-side=false", "--set", $"image.tag={tag}"]))
         .EnsureSuccess();
 }

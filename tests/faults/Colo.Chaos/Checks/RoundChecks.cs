@@ -19,7 +19,8 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
     public static IReadOnlyList<string> Names { get; } =
     [
         "no acknowledged write lost, no torn or foreign slot", "reads show the newest acknowledged write", "one node answers in a term",
-        "terms never decrease", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded", "no process crashed",
+        "terms never decrease", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded",
+        "no process crashed",
     ];
 
     public int OverlaysChecked { get; private set; }
@@ -35,7 +36,8 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
 
         if (guests.Moves > record.Term)
         {
-            wrong.Add(string.Create(CultureInfo.InvariantCulture, $"the acknowledging node changed {guests.Moves} times in {record.Term} terms"));
+            wrong.Add(
+                string.Create(CultureInfo.InvariantCulture, $"the acknowledging node changed {guests.Moves} times in {record.Term} terms"));
         }
 
         wrong.AddRange(await DisksAsync(record));
@@ -71,7 +73,8 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
         List<string> wrong = [];
         using TempDirectory copies = new(onTmpfs: true);
         string copy = copies.File("overlay");
-        string withoutBacking = "json:{\"driver\": \"qcow2\", \"backing\": null, \"file\": {\"driver\": \"file\", \"filename\": \"" + copy + "\"}}";
+        string withoutBacking =
+            "json:{\"driver\": \"qcow2\", \"backing\": null, \"file\": {\"driver\": \"file\", \"filename\": \"" + copy + "\"}}";
         foreach (string overlay in Testbed.Nodes.SelectMany(testbed.Overlays).ToList())
         {
             await Tool.RunAsync("cp", "--sparse=always", overlay, copy);
@@ -102,7 +105,8 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
             (long resident, int descriptors) = victim.Usage();
             if (resident > MaxResidentBytes || descriptors > MaxDescriptors)
             {
-                yield return string.Create(CultureInfo.InvariantCulture, $"{victim.Place} holds {resident >> 20} MiB and {descriptors} descriptors");
+                yield return string.Create(
+                    CultureInfo.InvariantCulture, $"{victim.Place} holds {resident >> 20} MiB and {descriptors} descriptors");
             }
         }
     }

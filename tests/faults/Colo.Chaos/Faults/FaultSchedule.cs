@@ -42,7 +42,8 @@ internal sealed record Fault(FaultKind Kind, Role Role, TimeSpan After, TimeSpan
 {
     public override string ToString()
     {
-        string whom = Kind is FaultKind.KillOperator or FaultKind.FreezeOperator or FaultKind.KillArbiter or FaultKind.FreezeArbiter or FaultKind.Switchover
+        string whom = Kind is FaultKind.KillOperator or FaultKind.FreezeOperator or FaultKind.KillArbiter
+            or FaultKind.FreezeArbiter or FaultKind.Switchover
             ? "" : $" {Role}";
         return string.Create(CultureInfo.InvariantCulture, $"{Kind}{whom} {After.TotalSeconds:0.0}+{For.TotalSeconds:0.0}s");
     }

@@ -40,7 +40,8 @@ internal static partial class Leftovers
                 await Tool.RunAsync("umount", "--force", "--lazy", target);
             }
 
-            foreach (string root in mounts.Where(m => m.Run == run).Select(m => Path.GetDirectoryName(Path.GetDirectoryName(m.Target))!).Distinct(StringComparer.Ordinal))
+            foreach (string root in mounts.Where(m => m.Run == run).Select(m => Path.GetDirectoryName(Path.GetDirectoryName(m.Target))!)
+                .Distinct(StringComparer.Ordinal))
             {
                 await Tool.RunAsync("rm", "--recursive", "--force", "--one-file-system", root);
             }
@@ -64,7 +65,8 @@ internal static partial class Leftovers
         try
         {
             int pid = int.Parse(run.AsSpan(2), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
-            return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/proc/{pid}/cmdline")).Contains("colo-chaos", StringComparison.Ordinal);
+            return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/proc/{pid}/cmdline"))
+                .Contains("colo-chaos", StringComparison.Ordinal);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -81,7 +83,8 @@ internal static partial class Leftovers
 
     private static IEnumerable<(int Pid, string Run)> Processes()
     {
-        foreach (string process in Directory.EnumerateDirectories("/proc").Where(p => int.TryParse(Path.GetFileName(p), CultureInfo.InvariantCulture, out _)))
+        foreach (string process in Directory.EnumerateDirectories("/proc")
+            .Where(p => int.TryParse(Path.GetFileName(p), CultureInfo.InvariantCulture, out _)))
         {
             string? run = null;
             try

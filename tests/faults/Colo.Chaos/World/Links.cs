@@ -27,7 +27,8 @@ internal sealed class Links : IAsyncDisposable
         IsIsolated = isIsolated;
 
         // RFC 2544 reserves 198.18.0.0/15 for benchmarks, so no LAN uses it.
-        subnet = string.Create(CultureInfo.InvariantCulture, $"{(isIsolated ? "198.18" : "127.98")}.{RandomNumberGenerator.GetInt32(1, 255)}");
+        subnet = string.Create(
+            CultureInfo.InvariantCulture, $"{(isIsolated ? "198.18" : "127.98")}.{RandomNumberGenerator.GetInt32(1, 255)}");
     }
 
     /// <summary>True if the run has network namespaces, which need root.</summary>
@@ -72,7 +73,8 @@ internal sealed class Links : IAsyncDisposable
         await Ip("-n", Namespace(place), "link", "set", "eth0", "up");
     }
 
-    public IPAddress AddressOf(string place) => IPAddress.Parse(string.Create(CultureInfo.InvariantCulture, $"{subnet}.{10 + places.IndexOf(place)}"));
+    public IPAddress AddressOf(string place) =>
+        IPAddress.Parse(string.Create(CultureInfo.InvariantCulture, $"{subnet}.{10 + places.IndexOf(place)}"));
 
     /// <summary>Returns the command that runs a program in a namespace. `ip netns exec` keeps the PID.</summary>
     public (string File, IReadOnlyList<string> Arguments) In(string place, string program, IReadOnlyList<string> arguments) =>
@@ -98,7 +100,8 @@ internal sealed class Links : IAsyncDisposable
     /// <summary>Drops packets in both directions. TCP turns the losses into delays of up to seconds.</summary>
     public Task<Func<Task>> LosePacketsAsync(string place, int oneIn)
     {
-        string[] each = ["-i", "eth0", "-m", "statistic", "--mode", "nth", "--every", oneIn.ToString(CultureInfo.InvariantCulture), "--packet", "0", "-j", "DROP"];
+        string[] each = ["-i", "eth0", "-m", "statistic", "--mode", "nth", "--every", oneIn.ToString(CultureInfo.InvariantCulture),
+            "--packet", "0", "-j", "DROP"];
         return RuleAsync(place, [["INPUT", .. each], ["OUTPUT", "-o", .. each[1..]]]);
     }
 

@@ -6,7 +6,8 @@ namespace Colo.Chaos.World;
 /// <summary>
 /// An agent or operator that the run kills and restarts. All its output goes to one log file. Any other exit is a <see cref="Crash"/>.
 /// </summary>
-internal sealed class SupervisedProcess(Links links, string place, string program, IReadOnlyList<string> arguments, string logPath) : IAsyncDisposable
+internal sealed class SupervisedProcess(Links links, string place, string program, IReadOnlyList<string> arguments, string logPath)
+    : IAsyncDisposable
 {
     private readonly SemaphoreSlim changing = new(1);
     private RunningTool? life;
@@ -77,7 +78,8 @@ internal sealed class SupervisedProcess(Links links, string place, string progra
     {
         string resident = File.ReadLines($"/proc/{life!.Pid}/status").Single(l => l.StartsWith("VmRSS:", StringComparison.Ordinal));
         string kibibytes = resident.Split(' ', StringSplitOptions.RemoveEmptyEntries)[^2];
-        return (long.Parse(kibibytes.Split('\t')[^1], CultureInfo.InvariantCulture) << 10, Directory.EnumerateFiles($"/proc/{life.Pid}/fd").Count());
+        return (long.Parse(kibibytes.Split('\t')[^1], CultureInfo.InvariantCulture) << 10,
+            Directory.EnumerateFiles($"/proc/{life.Pid}/fd").Count());
     }
 
     public async ValueTask DisposeAsync()

@@ -98,7 +98,8 @@ internal sealed class Testbed : IAsyncDisposable
     }
 
     public async Task<string> DescribeAsync() =>
-        (await Tool.RunAsync("timeout", "10", await KubePrograms.PathOfAsync("kubectl"), "--kubeconfig", api!.AdminKubeconfig, "get", "replicatedvolume", "-n", Namespace, Volume, "-o", "yaml")).Output;
+        (await Tool.RunAsync("timeout", "10", await KubePrograms.PathOfAsync("kubectl"), "--kubeconfig", api!.AdminKubeconfig, "get",
+            "replicatedvolume", "-n", Namespace, Volume, "-o", "yaml")).Output;
 
     public async ValueTask DisposeAsync()
     {
@@ -151,7 +152,8 @@ internal sealed class Testbed : IAsyncDisposable
                 kind: Node
                 metadata: {name: {{node}}, labels: {kubernetes.io/hostname: {{node}} } }
                 """);
-            agents[node] = new(links, node, AgentCommandLine.Program, AgentArguments(node, agentConfig), Path.Combine(logs, $"agent-{node}.log"));
+            agents[node] = new(
+                links, node, AgentCommandLine.Program, AgentArguments(node, agentConfig), Path.Combine(logs, $"agent-{node}.log"));
             await agents[node].EnsureStartedAsync();
         }
 
@@ -185,7 +187,8 @@ internal sealed class Testbed : IAsyncDisposable
     private async Task<(string Operator, string Agent)> InstallAsync()
     {
         Kubectl admin = api!.Admin;
-        await admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
+        await admin.OutputAsync(
+            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
         await admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
         await admin.OutputAsync("create", "namespace", Namespace);
         ToolResult chart = await Tool.RunAsync(
@@ -198,13 +201,15 @@ internal sealed class Testbed : IAsyncDisposable
                 "--show-only", "templates/rbac-agent.yaml",
             ]);
         await admin.ApplyAsync(chart.EnsureSuccess());
-        return (await api.KubeconfigForServiceAccountAsync(Namespace, "colo-operator"), await api.KubeconfigForServiceAccountAsync(Namespace, "colo-agent"));
+        return (await api.KubeconfigForServiceAccountAsync(Namespace, "colo-operator"),
+            await api.KubeconfigForServiceAccountAsync(Namespace, "colo-agent"));
     }
 }
 
 /// <summary>The volume's record, as read from its status.</summary>
 /// <param name="Switchover">Time of the last request if it was a fulfilled switchover, or else null.</param>
-internal sealed record VolumeRecord(long Term, string? Primary, string? Secondary, string? SecondaryState, string? Phase, string? Switchover)
+internal sealed record VolumeRecord(
+    long Term, string? Primary, string? Secondary, string? SecondaryState, string? Phase, string? Switchover)
 {
     public static VolumeRecord Parse(JsonNode volume)
     {

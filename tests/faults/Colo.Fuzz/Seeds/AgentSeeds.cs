@@ -15,14 +15,16 @@ internal static class AgentSeeds
 
     private static readonly VolumeRef Volume = new() { Uid = Uid, Term = 3 };
 
-    private static readonly Peer Secondary = new() { Node = "b", ReplicationAddress = "127.0.0.1:9541", ExportName = "v@3", QmpAddress = "unix:/run/qmp.sock" };
+    private static readonly Peer Secondary =
+        new() { Node = "b", ReplicationAddress = "127.0.0.1:9541", ExportName = "v@3", QmpAddress = "unix:/run/qmp.sock" };
 
     public static async Task MakeAsync(string folder, TempDirectory work)
     {
         string replica = Directory.CreateDirectory(work.File(Uid)).FullName;
         await StatesAsync(folder, replica);
         await EpochsAsync(folder, replica);
-        State(folder, "identity", 4, Convert.FromHexString("0123456789abcdef0123456789abcdef").Select(b => b.ToString("x2", System.Globalization.CultureInfo.InvariantCulture))
+        State(folder, "identity", 4, Convert.FromHexString("0123456789abcdef0123456789abcdef")
+            .Select(b => b.ToString("x2", System.Globalization.CultureInfo.InvariantCulture))
             .SelectMany(s => s.Select(c => (byte)c)).ToArray());
         await LineageAsync(folder, replica);
         VolumeRecordFile record = new(replica, Uid);
@@ -37,12 +39,14 @@ internal static class AgentSeeds
             Uid, 3, Contracts.Role.Primary, "disk", "vms", 1 << 20, "default",
             new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite,
             new("b", "127.0.0.1:9541", "", ""), "/run/records", 0, "", GuestTcp: false);
-        StoredReplica known = new() { Version = StoredReplica.CurrentVersion, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
+        StoredReplica known =
+            new() { Version = StoredReplica.CurrentVersion, Spec = spec, HighestTerm = 3, Generation = "g", DiskCreated = true };
         string path = Path.Combine(replica, ReplicaFiles.StateFileName);
         foreach ((string name, StoredReplica state) in new[]
         {
             ("primary", known),
-            ("secondary", known with { Spec = spec with { Role = Contracts.Role.Secondary, Peer = null, PlainExportName = "plain" }, Started = true, Epoch = 7 }),
+            ("secondary", known with { Spec = spec with { Role = Contracts.Role.Secondary, Peer = null, PlainExportName = "plain" },
+                Started = true, Epoch = 7 }),
         })
         {
             new StoredReplicaFile(path).Write(state);
@@ -74,7 +78,8 @@ internal static class AgentSeeds
             await epochs.CommitAsync(new EpochRecord(7, phase));
             byte[] file = await File.ReadAllBytesAsync(Path.Combine(replica, "epoch"));
             State(folder, $"epoch-{phase}", 2, file);
-            State(folder, $"epoch-{phase}-content", 3, [.. System.Text.Encoding.ASCII.GetBytes($"7 {phase} 00000000-0000-0000-0000-000000000000\n")]);
+            State(folder, $"epoch-{phase}-content", 3,
+                [.. System.Text.Encoding.ASCII.GetBytes($"7 {phase} 00000000-0000-0000-0000-000000000000\n")]);
         }
     }
 
@@ -87,7 +92,8 @@ internal static class AgentSeeds
                 Volume = Volume, Name = "disk", Namespace = "vms", Role = Contracts.Role.Primary, SizeBytes = 1 << 20, Pool = "fast",
                 Buffer = new() { Medium = Contracts.BufferMedium.Disk, LimitBytes = 1 << 21, OnFull = Contracts.BufferFullPolicy.Detach },
                 RecoveryPoint = Contracts.RecoveryPoint.LastCheckpoint, Peer = Secondary, Create = CreatePolicy.MustExist,
-                Arbiter = new() { Directory = "/run/records" }, Resync = new() { MaxBytesPerSecond = 1 << 20 }, PlainExportName = "plain", GuestTcp = true,
+                Arbiter = new() { Directory = "/run/records" }, Resync = new() { MaxBytesPerSecond = 1 << 20 }, PlainExportName = "plain",
+                GuestTcp = true,
             },
             new StartRequest { Volume = Volume, Peer = Secondary, Resync = Contracts.ResyncMode.Full },
             new CheckpointRequest { Volume = Volume },
@@ -104,7 +110,8 @@ internal static class AgentSeeds
         for (int call = 0; call < messages.Length; call++)
         {
             SeedMaker.Save(
-                folder, AgentRequestTarget.TargetName, $"{call:00}-{messages[call].Descriptor.Name}.bin", [(byte)call, .. messages[call].ToByteArray()]);
+                folder, AgentRequestTarget.TargetName, $"{call:00}-{messages[call].Descriptor.Name}.bin",
+                [(byte)call, .. messages[call].ToByteArray()]);
         }
     }
 

@@ -15,7 +15,8 @@ internal static class ServerSeeds
         ("nbdinfo-list", "nbdinfo --list {0}"),
         ("nbdinfo-map", "nbdinfo --map {0}"),
         ("qemu-io", "qemu-io -f raw -c 'write -P 5 0 4k' -c 'read 512 1k' -c 'write -z 8k 4k' -c 'discard 16k 4k' -c flush '{0}'"),
-        ("nbdsh", "PATH=/usr/bin:$PATH nbdsh -u '{0}' -c 'h.pwrite(b\"x\" * 1000, 77); h.zero(4096, 8192); h.trim(4096, 0); h.flush(); h.pread(5000, 3); h.cache(4096, 0)'"),
+        ("nbdsh", "PATH=/usr/bin:$PATH nbdsh -u '{0}' -c 'h.pwrite(b\"x\" * 1000, 77); h.zero(4096, 8192); "
+            + "h.trim(4096, 0); h.flush(); h.pread(5000, 3); h.cache(4096, 0)'"),
         ("qemu-img-map", "qemu-img map -f raw --output=json '{0}'"),
     ];
 

@@ -43,9 +43,11 @@ internal sealed class AgentRequestTarget : IFuzzTarget
         volumes = new(options);
         FuzzLifetime lifetime = new();
         NodeReport node = new(
-            options, AgentIdentity.Open(options), new BoundAddresses(), new PoolProbe(options, NullLogger<PoolProbe>.Instance), volumes, new BufferMemory(options), lifetime);
+            options, AgentIdentity.Open(options), new BoundAddresses(), new PoolProbe(options, NullLogger<PoolProbe>.Instance), volumes,
+            new BufferMemory(options), lifetime);
         service = new(
-            volumes, new PrepareParser(options, ClusterAccess.Open(options)), new StatusBroadcaster(), node, lifetime, options, TimeProvider.System,
+            volumes, new PrepareParser(options, ClusterAccess.Open(options)), new StatusBroadcaster(), node, lifetime, options,
+            TimeProvider.System,
             NullLogger<AgentService>.Instance);
         calls =
         [

@@ -20,7 +20,8 @@ internal sealed class AgentStateTarget : IFuzzTarget
 
     private const long DiskBytes = 1 << 20;
 
-    private static readonly string[] FileKinds = ["state", "sealed-state", "epoch", "sealed-epoch", "identity", "record", "lineage", "lineage-map"];
+    private static readonly string[] FileKinds =
+        ["state", "sealed-state", "epoch", "sealed-epoch", "identity", "record", "lineage", "lineage-map"];
 
     private readonly string root = Directory.CreateDirectory($"/dev/shm/colo-fuzz-{Guid.NewGuid():N}").FullName;
     private readonly long[] taken = new long[FileKinds.Length];
@@ -107,9 +108,11 @@ internal sealed class AgentStateTarget : IFuzzTarget
         Require(state.Spec.Uid == Uid, "the state of another volume was accepted");
         Require(state.HighestTerm >= state.Spec.Term && state.Spec.Term >= 1, $"terms {state.HighestTerm} and {state.Spec.Term}");
         state.Spec.Fill(new VolumeStatus());
-        Require(state.Spec.PlainExportName is not null && state.Generation is not null && state.PeerGeneration is not null && state.BootId is not null,
+        Require(state.Spec.PlainExportName is not null && state.Generation is not null && state.PeerGeneration is not null
+            && state.BootId is not null,
             "a required part is missing");
-        Require(state.Spec.ArbiterKubernetes || state.Spec.ArbiterDirectory.Length == 0 || Path.IsPathFullyQualified(state.Spec.ArbiterDirectory),
+        Require(state.Spec.ArbiterKubernetes || state.Spec.ArbiterDirectory.Length == 0
+            || Path.IsPathFullyQualified(state.Spec.ArbiterDirectory),
             $"a record looked for in '{state.Spec.ArbiterDirectory}'");
 
         // An accepted state must survive a round trip.

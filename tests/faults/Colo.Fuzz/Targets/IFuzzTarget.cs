@@ -19,7 +19,8 @@ internal static class FuzzTargets
 {
     public static IReadOnlyList<string> Names { get; } =
     [
-        ServerTarget.HandshakeName, ServerTarget.TransmissionName, ClientTarget.HandshakeName, ClientTarget.RepliesName, Qcow2Target.TargetName,
+        ServerTarget.HandshakeName, ServerTarget.TransmissionName, ClientTarget.HandshakeName, ClientTarget.RepliesName,
+        Qcow2Target.TargetName,
         AgentStateTarget.TargetName, AgentRequestTarget.TargetName,
     ];
 

@@ -6,7 +6,8 @@ namespace Colo.Fuzz.Targets;
 
 /// <summary>
 /// A qcow2 image from anywhere: opened and read; written and emptied if it is a checkpoint buffer. It is rejected with a
-/// <see cref="Qcow2Exception"/> or served within its bounds. A buffer without corruptions has none after our writes, and returns what was written.
+/// <see cref="Qcow2Exception"/> or served within its bounds. A buffer without corruptions has none after our writes, and returns what was
+/// written.
 /// </summary>
 internal sealed class Qcow2Target : IFuzzTarget
 {
@@ -110,7 +111,8 @@ internal sealed class Qcow2Target : IFuzzTarget
         long at = range.Offset;
         foreach (BlockExtent extent in extents)
         {
-            Require(extent.Range.Offset == at && !extent.Range.IsEmpty && extent.Range.End <= range.End, $"extents of {range} have a gap at {at}");
+            Require(extent.Range.Offset == at && !extent.Range.IsEmpty && extent.Range.End <= range.End,
+                $"extents of {range} have a gap at {at}");
             at = extent.Range.End;
         }
 

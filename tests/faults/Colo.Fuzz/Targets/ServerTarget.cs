@@ -95,7 +95,8 @@ internal sealed class ServerTarget : IFuzzTarget
 
         public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Error;
 
-        public void Log<TState>(LogLevel level, EventId id, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+        public void Log<TState>(
+            LogLevel level, EventId id, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
             fault ??= $"{level} {id}: {formatter(state, exception)}\n{exception}";
 
         public void Throw()

@@ -16,11 +16,15 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
     public Task<(VolumeStatus Status, bool Created)> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
     {
         Trust(new VolumeRef { Uid = spec.Uid, Term = spec.Term });
-        Require(Enum.IsDefined(policy) && Enum.IsDefined(spec.RecoveryPoint) && spec.Role is Role.Primary or Role.Secondary, "an undefined enum value");
-        Require(Enum.IsDefined(spec.Buffer.Medium) && Enum.IsDefined(spec.Buffer.OnFull) && spec.Buffer.LimitBytes > 0, "an invalid buffer");
-        Require(spec.SizeBytes >= 4096 && spec.SizeBytes % 4096 == 0 && spec.ResyncBytesPerSecond >= 0, $"size {spec.SizeBytes}, rate {spec.ResyncBytesPerSecond}");
+        Require(Enum.IsDefined(policy) && Enum.IsDefined(spec.RecoveryPoint) && spec.Role is Role.Primary or Role.Secondary,
+            "an undefined enum value");
+        Require(
+            Enum.IsDefined(spec.Buffer.Medium) && Enum.IsDefined(spec.Buffer.OnFull) && spec.Buffer.LimitBytes > 0, "an invalid buffer");
+        Require(spec.SizeBytes >= 4096 && spec.SizeBytes % 4096 == 0 && spec.ResyncBytesPerSecond >= 0,
+            $"size {spec.SizeBytes}, rate {spec.ResyncBytesPerSecond}");
         Require(new[] { spec.Name, spec.Namespace, spec.PlainExportName }.All(n => n.Length <= MaxTextLength), "a name that is too long");
-        Require(!spec.ArbiterKubernetes && Path.IsPathFullyQualified(spec.ArbiterDirectory) && spec.ArbiterDirectory.Length <= 4096, $"a record in '{spec.ArbiterDirectory}'");
+        Require(!spec.ArbiterKubernetes && Path.IsPathFullyQualified(spec.ArbiterDirectory) && spec.ArbiterDirectory.Length <= 4096,
+            $"a record in '{spec.ArbiterDirectory}'");
         if (!options.Pools.TryGetValue(spec.Pool, out string? directory))
         {
             throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "pool: there is no such pool");
@@ -28,8 +32,10 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
         string pool = directory + Path.DirectorySeparatorChar;
         ReplicaFiles paths = new(options, new BufferMemory(options), spec.Pool, spec.Uid);
-        Require(new[] { paths.Disk, paths.State }.All(p => Path.GetFullPath(p).StartsWith(pool, StringComparison.Ordinal)), $"{paths.Disk} leaves {pool}");
-        Require(Path.GetDirectoryName(Path.GetFullPath(paths.GuestSocket)) == Path.GetFullPath(options.SocketDirectory), $"{paths.GuestSocket}");
+        Require(new[] { paths.Disk, paths.State }.All(p => Path.GetFullPath(p).StartsWith(pool, StringComparison.Ordinal)),
+            $"{paths.Disk} leaves {pool}");
+        Require(Path.GetDirectoryName(Path.GetFullPath(paths.GuestSocket)) == Path.GetFullPath(options.SocketDirectory),
+            $"{paths.GuestSocket}");
         Check(spec.Peer);
 
         VolumeStatus status = new() { Uid = spec.Uid };
@@ -75,7 +81,8 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
         return Answer(volume);
     }
 
-    public Task<VolumeStatus> AttachSecondaryAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>
+    public Task<VolumeStatus> AttachSecondaryAsync(
+        VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>
         StartAsync(volume, peer, resync, token);
 
     public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token) => Answer(volume);
@@ -108,13 +115,15 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
 
     private void Trust(VolumeRef volume)
     {
-        Require(volume.Uid.Length is > 0 and <= 63 && volume.Uid.All(c => c is (>= 'a' and <= 'z') or (>= '0' and <= '9') or '-'), $"uid '{volume.Uid}'");
+        Require(volume.Uid.Length is > 0 and <= 63 && volume.Uid.All(c => c is (>= 'a' and <= 'z') or (>= '0' and <= '9') or '-'),
+            $"uid '{volume.Uid}'");
         Require(volume.Term >= 1, $"term {volume.Term}");
         Trusted++;
     }
 
     private static void Check(PeerSpec? peer) => Require(
-        peer is null || new[] { peer.Node, peer.ReplicationAddress, peer.ExportName, peer.QmpAddress }.All(t => t.Length <= MaxAddressLength),
+        peer is null
+            || new[] { peer.Node, peer.ReplicationAddress, peer.ExportName, peer.QmpAddress }.All(t => t.Length <= MaxAddressLength),
         "a peer name that is too long");
 
     private static void Require(bool holds, string what)

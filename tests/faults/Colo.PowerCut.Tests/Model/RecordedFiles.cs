@@ -68,13 +68,15 @@ public sealed partial class RecordedFiles
                 break;
             case "pwritev2" or "pwritev" when FileOf(a[0]) is { } file:
                 FileChange written = Change(file, call, ChangeKind.Write, Number(a[3]), Taken(Gathered(a[1]), call));
-                written.DurableFrom = a is [_, _, _, _, var flags] && flags.Contains("RWF_DSYNC", StringComparison.Ordinal) ? call.End : SystemCall.Never;
+                written.DurableFrom = a is [_, _, _, _, var flags] && flags.Contains("RWF_DSYNC", StringComparison.Ordinal)
+                    ? call.End : SystemCall.Never;
                 break;
             case "ftruncate" when FileOf(a[0]) is { } file && MayHaveHappened(call):
                 Change(file, call, ChangeKind.SetLength, Number(a[1]), []);
                 break;
             case "fallocate" when FileOf(a[0]) is { } file && MayHaveHappened(call):
-                bool empties = a[1].Contains("PUNCH_HOLE", StringComparison.Ordinal) || a[1].Contains("ZERO_RANGE", StringComparison.Ordinal);
+                bool empties = a[1].Contains("PUNCH_HOLE", StringComparison.Ordinal)
+                    || a[1].Contains("ZERO_RANGE", StringComparison.Ordinal);
                 empties.ShouldBeTrue($"fallocate {a[1]} is not modelled");
                 Change(file, call, ChangeKind.Zero, Number(a[2]), [], Number(a[3]));
                 break;
@@ -174,7 +176,8 @@ public sealed partial class RecordedFiles
     /// <summary>An unknown call that changes a file would invalidate every result.</summary>
     private void RefuseWhatIsNotModelled(SystemCall call)
     {
-        if (call.Name is "openat" or "statx" or "pwrite64" or "pwritev" or "pwritev2" or "fsync" or "fdatasync" or "rename" or "unlink" or "rmdir"
+        if (call.Name is "openat" or "statx" or "pwrite64" or "pwritev" or "pwritev2" or "fsync" or "fdatasync"
+            or "rename" or "unlink" or "rmdir"
             or "mkdir" or "ftruncate" or "fallocate")
         {
             return;

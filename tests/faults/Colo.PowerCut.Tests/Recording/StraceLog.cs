@@ -20,7 +20,8 @@ public static partial class StraceLog
         foreach (string line in lines)
         {
             string[] parts = line.Split(' ', 3, StringSplitOptions.RemoveEmptyEntries);
-            if (parts.Length < 3 || parts[2].StartsWith("+++", StringComparison.Ordinal) || parts[2].StartsWith("---", StringComparison.Ordinal))
+            if (parts.Length < 3 || parts[2].StartsWith("+++", StringComparison.Ordinal)
+                || parts[2].StartsWith("---", StringComparison.Ordinal))
             {
                 continue;
             }
@@ -83,7 +84,8 @@ public static partial class StraceLog
         {
             Arguments = ArgumentsOf(tail.Success ? text[..tail.Index] : text),
             End = step,
-            Result = tail.Success && long.TryParse(tail.Groups["result"].Value, CultureInfo.InvariantCulture, out long result) ? result : -1,
+            Result = tail.Success && long.TryParse(tail.Groups["result"].Value, CultureInfo.InvariantCulture, out long result)
+                ? result : -1,
         };
     }
 

@@ -12,7 +12,8 @@ public sealed class TracedPair : IAsyncDisposable
 {
     private const string Calls =
         "openat,open,creat,write,writev,pwrite64,pwritev,pwritev2,ftruncate,truncate,fallocate,fsync,fdatasync,sync,syncfs,sync_file_range,"
-        + "rename,renameat,renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,rmdir,mkdir,mkdirat,copy_file_range,sendfile,splice,statx,"
+        + "rename,renameat,renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,rmdir,mkdir,mkdirat,"
+        + "copy_file_range,sendfile,splice,statx,"
         + "io_uring_setup";
 
     private readonly string root;
@@ -45,7 +46,8 @@ public sealed class TracedPair : IAsyncDisposable
     public static string RecordsOf(string root) => Path.Combine(root, "records");
 
     /// <summary>The arguments of both the recorded and the recovering agents.</summary>
-    public static IReadOnlyList<string> Arguments(string root, string node, string run) => new AgentCommandLine(node, Path.Combine(root, node))
+    public static IReadOnlyList<string> Arguments(string root, string node, string run) =>
+        new AgentCommandLine(node, Path.Combine(root, node))
     {
         SocketDirectory = Path.Combine(run, "s"),
         GrpcAddress = "unix:" + Path.Combine(run, "grpc.sock"),
@@ -122,7 +124,8 @@ public sealed class TracedPair : IAsyncDisposable
             .. Environment.IsPrivilegedProcess ? Array.Empty<string>() : ["--map-root-user"],
             "--mount", "bash", "-euc",
             $"mount --bind {boot} /proc/sys/kernel/random/boot_id; "
-                + $"exec strace -f --seccomp-bpf -y -xx -v -s 33554432 --timestamps=unix,ns -o {TracePath} -e trace={Calls} bash {launcher}",
+                + $"exec strace -f --seccomp-bpf -y -xx -v -s 33554432 --timestamps=unix,ns "
+                + $"-o {TracePath} -e trace={Calls} bash {launcher}",
         ]);
         foreach (string node in channels.Keys)
         {

@@ -86,7 +86,8 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         await a.Calls.AttachSecondaryAsync(volume, new("b", b.ReplicationAddress, "", ""), resync, wait: true, CancellationToken.None);
         Match mode = Resynced().Match(a.Log);
         Resyncs[mode.Groups["mode"].Value] = Resyncs.GetValueOrDefault(mode.Groups["mode"].Value) + 1;
-        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk ? run.History.Fault(disk, certain, possible) : "the primary cannot be read";
+        string? fault = await a.ReadAsync(run.SizeBytes) is { } disk
+            ? run.History.Fault(disk, certain, possible) : "the primary cannot be read";
         ToolResult compare = await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked("a"), Unlocked("b"));
         return fault is null && compare.ExitCode == 0 ? null : $"{cut}: {fault}\n{compare.Output}{compare.Error}\n{a.Log}\n{b.Log}";
     }
@@ -119,9 +120,11 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         {
             // Losing the buffer of an unfinished commit leaves an inconsistent disk that must not be served. That is acceptable only if no
             // flush was acknowledged since the failover.
-            bool isInconsistent = wasPromoted && run.CommitsBuffer && certain < run.Committed && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
+            bool isInconsistent = wasPromoted && run.CommitsBuffer && certain < run.Committed
+                && status.Fault.Contains("the disk is inconsistent", StringComparison.Ordinal);
             return !isInconsistent ? "it is faulted"
-                : run.History.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain) ? "a flush was answered before the commit had ended"
+                : run.History.WasPromisedDurable(run.LastOfOldPrimary, run.PromotionAnswered, certain)
+                ? "a flush was answered before the commit had ended"
                 : null;
         }
 

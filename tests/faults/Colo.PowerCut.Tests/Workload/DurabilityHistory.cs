@@ -101,7 +101,8 @@ public sealed class DurabilityHistory(long sectors)
         long flushed = flushes.Where(f => f.Acknowledged <= certain).Select(f => f.Sent).DefaultIfEmpty(0).Max();
         return Fault(
             disk,
-            c => c.Number <= checkpoint || (c.Number > lastOfOldPrimary && (c.Acknowledged <= flushed || (c.ForceUnitAccess && c.Acknowledged <= certain))),
+            c => c.Number <= checkpoint
+                || (c.Number > lastOfOldPrimary && (c.Acknowledged <= flushed || (c.ForceUnitAccess && c.Acknowledged <= certain))),
             c => c.Number <= checkpoint || (c.Number > lastOfOldPrimary && c.Sent <= possible));
     }
 

@@ -43,7 +43,8 @@ public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium 
         {
             await writers.WriteAsync(guest, Rounds + 1, ChangesARound);
             await Eventually.TrueAsync(
-                async () => (await pair.B.StatusAsync(new StatusRequest { Uid = Uid })).Volumes[0].State != ReplicaState.FailingOver, "committed");
+                async () => (await pair.B.StatusAsync(new StatusRequest { Uid = Uid })).Volumes[0].State != ReplicaState.FailingOver,
+                "committed");
             run.Committed = DurabilityHistory.Now;
             await writers.WriteAsync(guest, Rounds + 2, ChangesARound);
         }

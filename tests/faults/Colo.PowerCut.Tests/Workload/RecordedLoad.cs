@@ -18,7 +18,8 @@ public sealed class RecordedLoad(RecordedRun run, int seed)
         before = run.History.Changes;
         long share = (sectors ?? run.History.Sectors) / Writers;
         return Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => Task.Run(
-            () => WriteAsync(guest, new Random((seed * 31) + (round * Writers) + writer), firstSector + (writer * share), share, changes))));
+            () =>
+                WriteAsync(guest, new Random((seed * 31) + (round * Writers) + writer), firstSector + (writer * share), share, changes))));
     }
 
     /// <summary>Waits until each worker has made about this many changes.</summary>

@@ -104,7 +104,8 @@ public class NbdkitTests
     [Fact]
     public async Task Fast_zero_that_the_server_refuses_is_NotSupported_and_changes_nothing()
     {
-        await using RealServer server = await RealServer.NbdkitAsync("--filter=nozero", "memory", "8M", "zeromode=emulate", "fastzeromode=slow");
+        await using RealServer server = await RealServer.NbdkitAsync(
+            "--filter=nozero", "memory", "8M", "zeromode=emulate", "fastzeromode=slow");
         await using NbdClientDevice client = await server.ConnectAsync();
         byte[] written = new byte[8192];
         Random.Shared.NextBytes(written);

@@ -20,7 +20,8 @@ public sealed class LibnbdTests
         JsonElement info = json.RootElement.GetProperty("exports")[0];
         info.GetProperty("export-size").GetInt64().ShouldBe(Size);
         info.GetProperty("description").GetString().ShouldBe("a test disk");
-        foreach (string flag in (string[])["can_cache", "can_df", "can_fast_zero", "can_flush", "can_fua", "can_multi_conn", "can_trim", "can_zero"])
+        foreach (string flag in (string[])["can_cache", "can_df", "can_fast_zero", "can_flush", "can_fua", "can_multi_conn", "can_trim",
+            "can_zero"])
         {
             info.GetProperty(flag).GetBoolean().ShouldBeTrue(flag);
         }
@@ -28,7 +29,8 @@ public sealed class LibnbdTests
         info.GetProperty("is_read_only").GetBoolean().ShouldBeFalse();
         info.GetProperty("block_size_minimum").GetInt32().ShouldBe(1);
         info.GetProperty("block_size_maximum").GetInt32().ShouldBe(32 << 20);
-        info.GetProperty("contexts").EnumerateArray().Select(context => context.GetString()).ShouldBe(["base:allocation", "colo:checkpoint"]);
+        info.GetProperty("contexts").EnumerateArray().Select(context => context.GetString())
+            .ShouldBe(["base:allocation", "colo:checkpoint"]);
     }
 
     [Fact]
@@ -40,7 +42,8 @@ public sealed class LibnbdTests
         (await Tool.RunAsync("nbdinfo", "--list", served.Uri)).EnsureSuccess().ShouldContain("disk");
         using JsonDocument map = JsonDocument.Parse((await Tool.RunAsync("nbdinfo", "--map", "--json", served.Uri)).EnsureSuccess());
         map.RootElement.EnumerateArray()
-            .Select(extent => (extent.GetProperty("offset").GetInt64(), extent.GetProperty("length").GetInt64(), extent.GetProperty("type").GetInt32()))
+            .Select(extent =>
+                (extent.GetProperty("offset").GetInt64(), extent.GetProperty("length").GetInt64(), extent.GetProperty("type").GetInt32()))
             .ShouldBe([(0, 1 << 20, 3), (1 << 20, 2 << 20, 0), (3 << 20, Size - (3 << 20), 3)]);
     }
 

@@ -56,7 +56,8 @@ public sealed class SilentPeerTests : IAsyncLifetime
     public async Task What_a_killed_client_had_sent_does_not_arrive_after_the_work_of_the_next_one()
     {
         await using NbdServer server = new(
-            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] }, new NbdExportTable(new NbdExport("disk", new MemoryDisk(1 << 20))));
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] },
+            new NbdExportTable(new NbdExport("disk", new MemoryDisk(1 << 20))));
         await server.StartAsync();
         string uri = $"nbd://{Host}:{((IPEndPoint)server.Endpoints[0]).Port}/disk";
         await using RunningTool first = RunningTool.Start("ip", ["netns", "exec", name, .. Client(uri, """
@@ -88,7 +89,8 @@ public sealed class SilentPeerTests : IAsyncLifetime
     public async Task A_live_client_stays_connected_when_others_connect()
     {
         await using NbdServer server = new(
-            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] }, new NbdExportTable(new NbdExport("disk", new MemoryDisk(1 << 20))));
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] },
+            new NbdExportTable(new NbdExport("disk", new MemoryDisk(1 << 20))));
         await server.StartAsync();
         string uri = $"nbd://127.0.0.1:{((IPEndPoint)server.Endpoints[0]).Port}/disk";
         string[] client = Client(uri, """
@@ -112,7 +114,8 @@ public sealed class SilentPeerTests : IAsyncLifetime
         TaskCompletionSource held = new(TaskCreationOptions.RunContinuationsAsynchronously);
         MemoryDisk disk = new(1 << 20) { Gate = (operation, _) => operation == "write" ? held.Task : Task.CompletedTask };
         await using NbdServer server = new(
-            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] }, new NbdExportTable(new NbdExport("disk", disk)));
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] },
+            new NbdExportTable(new NbdExport("disk", disk)));
         await server.StartAsync();
         string uri = $"nbd://127.0.0.1:{((IPEndPoint)server.Endpoints[0]).Port}/disk";
         string[] client = Client(uri, """
@@ -129,7 +132,8 @@ public sealed class SilentPeerTests : IAsyncLifetime
             print('answered')
             """);
         await using RunningTool guest = RunningTool.Start(client[0], client[1..]);
-        await Eventually.TrueAsync(() => guest.Output.Contains("sent", StringComparison.Ordinal) || guest.Process.HasExited, "all writes are sent");
+        await Eventually.TrueAsync(
+            () => guest.Output.Contains("sent", StringComparison.Ordinal) || guest.Process.HasExited, "all writes are sent");
         held.SetResult();
         (await guest.WaitAsync()).EnsureSuccess().ShouldContain("answered");
     }

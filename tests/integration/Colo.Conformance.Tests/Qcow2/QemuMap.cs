@@ -3,7 +3,9 @@ using Colo.Blocks;
 
 namespace Colo.Conformance.Tests.Qcow2;
 
-/// <summary>What `qemu-img map --output=json` says of each byte: in which layer of the chain (0: the top), and whether it is zero.</summary>
+/// <summary>
+/// What `qemu-img map --output=json` says of each byte: in which layer of the chain (0: the top), and whether it is zero.
+/// </summary>
 internal sealed class QemuMap
 {
     private readonly List<(long Start, long End, int Depth, bool IsZero, bool IsData)> runs = [];

@@ -28,7 +28,8 @@ public sealed class WrittenByQemuTests : IDisposable
     public async Task We_read_what_qemu_wrote_and_do_not_write_it(string options)
     {
         await CreateAsync(options);
-        await QemuImg.IoAsync(ImagePath, "write -P 0x11 0 70k", "write -P 0x22 500k 1M", "write -z 600k 128k", "write -P 0x33 2900k 8k", "discard 100k 4k");
+        await QemuImg.IoAsync(
+            ImagePath, "write -P 0x11 0 70k", "write -P 0x22 500k 1M", "write -z 600k 128k", "write -P 0x33 2900k 8k", "discard 100k 4k");
 
         await ShouldReadAsync(await QemuImg.ReadAsync(ImagePath));
 
@@ -59,7 +60,8 @@ public sealed class WrittenByQemuTests : IDisposable
     public async Task We_read_an_image_whose_writer_was_killed_with_lazy_refcounts()
     {
         await CreateAsync("lazy_refcounts=on,cluster_size=4k");
-        ToolResult aborted = await Tool.RunAsync("qemu-io", "-f", "qcow2", "-c", "write -P 0x66 0 3000000", "-c", "flush", "-c", "abort", ImagePath);
+        ToolResult aborted = await Tool.RunAsync(
+            "qemu-io", "-f", "qcow2", "-c", "write -P 0x66 0 3000000", "-c", "flush", "-c", "abort", ImagePath);
         aborted.ExitCode.ShouldNotBe(0);
         (await Tool.RunAsync("qemu-img", "check", "-f", "qcow2", ImagePath)).ExitCode.ShouldBe(2);
 

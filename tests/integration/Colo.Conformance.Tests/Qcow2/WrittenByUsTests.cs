@@ -27,7 +27,8 @@ public sealed class WrittenByUsTests : IDisposable
         (await QemuImg.CheckAsync(path)).ShouldContain("No errors");
         QemuImg.ShouldEqual(await QemuImg.ReadAsync(path), expected);
 
-        await QemuImg.IoAsync(path, "write -P 0x5a 100k 300k", "write -z 512k 64k", "write -z -u 1M 512k", "discard 2M 256k", "write -P 0x77 1200k 4k");
+        await QemuImg.IoAsync(
+            path, "write -P 0x5a 100k 300k", "write -z 512k 64k", "write -z -u 1M 512k", "discard 2M 256k", "write -P 0x77 1200k 4k");
         expected = await QemuImg.ReadAsync(path);
         expected[100 << 10].ShouldBe((byte)0x5a);
 

@@ -33,11 +33,13 @@ public sealed class PairTests : IDisposable
         for (int epoch = 0; epoch < 3; epoch++)
         {
             await guest.WriteAsync(40);
-            Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.ViewExport), atCheckpoint, $"view in epoch {epoch}");
+            Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.ViewExport), atCheckpoint,
+                $"view in epoch {epoch}");
 
             await primary.CheckpointAsync();
             atCheckpoint = guest.Expected.ToArray();
-            Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.ViewExport), atCheckpoint, $"view after checkpoint {epoch}");
+            Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.ViewExport), atCheckpoint,
+                $"view after checkpoint {epoch}");
         }
 
         Same(await RandomGuest.ReadAllAsync(directory, primary.NbdSocket, primary.Export), guest.Expected, "the guest's own disk");
@@ -79,7 +81,8 @@ public sealed class PairTests : IDisposable
 
         await primary.DisposeAsync();
         await secondary.FailoverAsync();
-        Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.PromotedExport), expected, "what the promoted VM sees");
+        Same(await RandomGuest.ReadAllAsync(directory, secondary.NbdSocket, secondary.PromotedExport), expected,
+            "what the promoted VM sees");
 
         await secondary.CloseAsync();
         Same(await File.ReadAllBytesAsync(secondary.DiskPath), expected, "the promoted disk");
@@ -103,7 +106,8 @@ public sealed class PairTests : IDisposable
 
     public void Dispose() => directory.Dispose();
 
-    private async Task<(IPrimarySide Primary, ISecondarySide Secondary, RandomGuest Guest)> StartAsync(Implementation primaryMaker, Implementation secondaryMaker)
+    private async Task<(IPrimarySide Primary, ISecondarySide Secondary, RandomGuest Guest)> StartAsync(
+        Implementation primaryMaker, Implementation secondaryMaker)
     {
         ISecondarySide secondary = secondaryMaker == Implementation.Qemu
             ? new QemuSecondarySide(await QemuSecondary.LaunchAsync(directory.Path, Length))

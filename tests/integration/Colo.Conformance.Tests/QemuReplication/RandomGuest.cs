@@ -28,7 +28,8 @@ internal sealed class RandomGuest(string nbdSocket, string export, long lengthBy
             byte pattern = (byte)random.Next(1, 256);
             bool zero = random.Next(8) == 0;
             Expected.AsSpan(offset, length).Fill(zero ? (byte)0 : pattern);
-            arguments.AddRange(["-c", string.Create(CultureInfo.InvariantCulture, $"{(zero ? "write -z" : $"write -P {pattern}")} {offset} {length}")]);
+            arguments.AddRange(
+                ["-c", string.Create(CultureInfo.InvariantCulture, $"{(zero ? "write -z" : $"write -P {pattern}")} {offset} {length}")]);
         }
 
         arguments.AddRange(["-c", "flush", $"nbd+unix:///{export}?socket={nbdSocket}"]);

@@ -95,7 +95,8 @@ internal sealed class KillRound(TwoNodes nodes, GuestWriter writer, SigkillRepor
         await KillAsync(KillKind.DuringResync, before.Secondary);
         await UntilRecordAsync(record => record.SecondaryState == SecondaryState.Stale, "the primary is degraded");
         await StartOneOfAsync([before.Secondary]);
-        await UntilRecordAsync(record => record.SecondaryState is SecondaryState.Syncing or SecondaryState.InSync, "the resync has started");
+        await UntilRecordAsync(
+            record => record.SecondaryState is SecondaryState.Syncing or SecondaryState.InSync, "the resync has started");
         await RandomDelayAsync(500);
         VolumeRecord now = nodes.Record;
         report.Resyncing += now.SecondaryState == SecondaryState.Syncing ? 1 : 0;

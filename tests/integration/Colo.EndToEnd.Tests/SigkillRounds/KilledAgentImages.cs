@@ -19,7 +19,8 @@ internal static class KilledAgentImages
         string directory = nodes.Buffers(node);
         string[] images = Directory.Exists(directory) ? Directory.GetFiles(directory, "*.qcow2") : [];
         string state = Path.Combine(Path.GetDirectoryName(nodes.Disk(node))!, ReplicaFiles.StateFileName);
-        long epoch = File.Exists(state) ? new EpochStore(directory, nodes.Disk(node), 0, new StoredReplicaFile(state).Read()!.BootId).Read().Epoch : 0;
+        long epoch = File.Exists(state)
+            ? new EpochStore(directory, nodes.Disk(node), 0, new StoredReplicaFile(state).Read()!.BootId).Read().Epoch : 0;
         foreach (string image in images)
         {
             bool counts = Path.GetFileName(image).EndsWith($"-{epoch}.qcow2", StringComparison.Ordinal);

@@ -43,10 +43,12 @@ internal sealed class SigkillReport
         text.AppendLine(CultureInfo.InvariantCulture, $"  {Resyncing} kills hit a running resync");
         foreach (IGrouping<string, (string Mode, long Bytes)> mode in Resyncs.GroupBy(resync => resync.Mode))
         {
-            text.AppendLine(CultureInfo.InvariantCulture, $"  {mode.Count()} resyncs of mode {mode.Key}, {mode.Sum(resync => resync.Bytes) >> 10} KiB");
+            text.AppendLine(
+                CultureInfo.InvariantCulture, $"  {mode.Count()} resyncs of mode {mode.Key}, {mode.Sum(resync => resync.Bytes) >> 10} KiB");
         }
 
-        text.AppendLine(CultureInfo.InvariantCulture, $"  {acknowledgedRequests} acknowledged requests, {Slots} acknowledged slots read back");
+        text.AppendLine(
+            CultureInfo.InvariantCulture, $"  {acknowledgedRequests} acknowledged requests, {Slots} acknowledged slots read back");
         text.Append(CultureInfo.InvariantCulture, $"  {Images} images checked, {Comparisons} comparisons of both disks");
         return text.ToString();
     }

@@ -38,7 +38,8 @@ internal sealed partial class TwoNodes
     public string Buffers(string node) => Path.Combine(layout.AgentMemoryBuffers(node), node, Uid);
 
     /// <summary>SIGKILL; returns when the process is gone.</summary>
-    public async Task KillAsync(string node) => (await Agent(node).KillAsync(CancellationToken.None)).ShouldBeTrue($"{node}'s agent had exited unexpectedly");
+    public async Task KillAsync(string node) =>
+        (await Agent(node).KillAsync(CancellationToken.None)).ShouldBeTrue($"{node}'s agent had exited unexpectedly");
 
     public async Task StartAsync(string node)
     {

@@ -54,5 +54,6 @@ internal static class CheckpointPause
         return new PauseSample(buffered, call, longest, probe.TypicalMilliseconds);
     }
 
-    private sealed record PauseSample(long BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds, double TypicalWriteMilliseconds);
+    private sealed record PauseSample(
+        long BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds, double TypicalWriteMilliseconds);
 }

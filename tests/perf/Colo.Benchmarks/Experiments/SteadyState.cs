@@ -10,7 +10,8 @@ namespace Colo.Benchmarks.Experiments;
 internal static class SteadyState
 {
     public static async Task<IReadOnlyList<SteadyResult>> RunAsync<TStack>(
-        string group, IReadOnlyList<StackRecipe<TStack>> recipes, Medium medium, IReadOnlyList<FioJob> jobs, int rounds, BenchPlan plan, Action<string> progress)
+        string group, IReadOnlyList<StackRecipe<TStack>> recipes, Medium medium, IReadOnlyList<FioJob> jobs, int rounds, BenchPlan plan,
+        Action<string> progress)
         where TStack : IStack
     {
         using Workspace workspace = new(medium);
@@ -34,7 +35,8 @@ internal static class SteadyState
                     {
                         progress($"{group} on {medium.Name}: round {round + 1} of {rounds}, {job.Name}, {stack.Name}");
                         LoadResult result = await Fio.RunAsync(stack, job, new FioExtent(plan.SecondsPerRun, plan.DiskBytes));
-                        (runs.TryGetValue((stack.Name, job.Name), out List<LoadResult>? known) ? known : runs[(stack.Name, job.Name)] = []).Add(result);
+                        (runs.TryGetValue((stack.Name, job.Name), out List<LoadResult>? known) ? known : runs[(stack.Name, job.Name)] = [])
+                            .Add(result);
                     }
                 }
             }
@@ -61,5 +63,6 @@ internal static class SteadyState
         }
     }
 
-    private static IEnumerable<TStack> InTurn<TStack>(List<TStack> stacks, int round) => round % 2 == 0 ? stacks : Enumerable.Reverse(stacks);
+    private static IEnumerable<TStack> InTurn<TStack>(List<TStack> stacks, int round) =>
+        round % 2 == 0 ? stacks : Enumerable.Reverse(stacks);
 }

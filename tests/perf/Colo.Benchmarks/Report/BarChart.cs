@@ -64,7 +64,8 @@ internal static class BarChart
             {
                 double width = scale > 0 ? Math.Max(1, bar.Value / scale * BarWidth) : 1;
                 string colour = Colours.GetValueOrDefault(bar.Series, "#adb5bd");
-                body.Append(CultureInfo.InvariantCulture, $"<rect x='{LabelWidth}' y='{y}' width='{width:F1}' height='{BarHeight - 2}' fill='{colour}'/>\n");
+                body.Append(CultureInfo.InvariantCulture,
+                    $"<rect x='{LabelWidth}' y='{y}' width='{width:F1}' height='{BarHeight - 2}' fill='{colour}'/>\n");
                 Text(body, (int)(LabelWidth + width + 6), y + BarHeight - 4, $"{bar.Series}: {bar.Text}", "font-size='11'");
                 y += BarHeight;
             }

@@ -8,7 +8,8 @@ internal static class Ratios
     public static IReadOnlyList<Ratio> Of(IReadOnlyList<SteadyResult> results)
     {
         List<Ratio> ratios = [];
-        foreach (IGrouping<(string, string, string), SteadyResult> job in results.GroupBy(result => (result.Group, result.Medium, result.Job.Name)))
+        foreach (IGrouping<(string, string, string), SteadyResult> job in results.GroupBy(
+            result => (result.Group, result.Medium, result.Job.Name)))
         {
             if (job.FirstOrDefault(result => IsOurs(result.Stack)) is not { } ours)
             {

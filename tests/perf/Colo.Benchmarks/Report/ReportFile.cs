@@ -7,5 +7,6 @@ internal static class ReportFile
 {
     private static readonly JsonSerializerOptions Options = new(JsonSerializerDefaults.Web) { WriteIndented = true };
 
-    public static Task WriteAsync(string path, BenchReport report) => File.WriteAllTextAsync(path, JsonSerializer.Serialize(report, Options) + "\n");
+    public static Task WriteAsync(string path, BenchReport report) =>
+        File.WriteAllTextAsync(path, JsonSerializer.Serialize(report, Options) + "\n");
 }

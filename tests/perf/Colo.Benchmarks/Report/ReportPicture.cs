@@ -8,7 +8,8 @@ internal static class ReportPicture
     public static Task WriteAsync(string path, BenchReport report)
     {
         List<BarPanel> panels = [];
-        foreach (IGrouping<(string Group, string Medium), SteadyResult> group in report.Steady.GroupBy(result => (result.Group, result.Medium)))
+        foreach (IGrouping<(string Group, string Medium), SteadyResult> group in report.Steady.GroupBy(
+            result => (result.Group, result.Medium)))
         {
             panels.Add(new BarPanel(
                 $"{group.Key.Group}, {group.Key.Medium}",
@@ -22,8 +23,10 @@ internal static class ReportPicture
                 "first write to a grain after a checkpoint, 4 KiB random, depth 32",
                 "longer is better",
                 [
-                    .. report.FirstTouch.GroupBy(result => result.Medium).Select(medium => new BarGroup(medium.Key, [.. medium.Select(result =>
-                        new Bar(result.Stack, result.Median.Iops, Say($"{result.Median.Iops:N0} IOPS, {result.FileBytesPerByte:N1} bytes moved for each written")))])),
+                    .. report.FirstTouch.GroupBy(result => result.Medium)
+                    .Select(medium => new BarGroup(medium.Key, [.. medium.Select(result =>
+                        new Bar(result.Stack, result.Median.Iops,
+                            Say($"{result.Median.Iops:N0} IOPS, {result.FileBytesPerByte:N1} bytes moved for each written")))])),
                 ]));
         }
 
@@ -37,14 +40,16 @@ internal static class ReportPicture
                         Say($"{size.Key.Medium}, {size.Key.WrittenBytes >> 20} MiB"),
                         [
                             .. size.Select(result => new Bar(
-                                result.Stack, result.LongestWriteMilliseconds, Say($"{result.LongestWriteMilliseconds:N1} ms (call {result.CallMilliseconds:N1} ms)"))),
+                                result.Stack, result.LongestWriteMilliseconds,
+                                Say($"{result.LongestWriteMilliseconds:N1} ms (call {result.CallMilliseconds:N1} ms)"))),
                         ])),
                 ],
                 CommonScale: true));
         }
 
         MachineInfo machine = report.Machine;
-        string subtitle = Say($"{machine.Processor}, {machine.Cores} cores, {machine.Kernel}, {machine.When:yyyy-MM-dd}, plan {report.Plan}");
+        string subtitle = Say(
+            $"{machine.Processor}, {machine.Cores} cores, {machine.Kernel}, {machine.When:yyyy-MM-dd}, plan {report.Plan}");
         return File.WriteAllTextAsync(path, BarChart.Draw("ColoOperator beside QEMU, qemu-nbd and nbdkit", subtitle, panels));
     }
 

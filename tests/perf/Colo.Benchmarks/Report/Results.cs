@@ -13,7 +13,8 @@ internal sealed record SteadyResult(
 internal sealed record FirstTouchResult(string Medium, string Stack, LoadResult Median, double BufferBytesPerByte, double FileBytesPerByte);
 
 internal sealed record PauseResult(
-    string Medium, string Stack, long WrittenBytes, double BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds, double TypicalWriteMilliseconds);
+    string Medium, string Stack, long WrittenBytes, double BufferedBytes, double CallMilliseconds, double LongestWriteMilliseconds,
+    double TypicalWriteMilliseconds);
 
 /// <summary>Our result divided by a peer's.</summary>
 internal sealed record Ratio(string Group, string Medium, string Job, string Peer, double Rate, double CpuPerRequest);

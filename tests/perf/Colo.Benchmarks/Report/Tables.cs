@@ -7,7 +7,8 @@ internal static class Tables
 {
     public static void Print(IAnsiConsole console, BenchReport report)
     {
-        foreach (IGrouping<(string Group, string Medium), SteadyResult> group in report.Steady.GroupBy(result => (result.Group, result.Medium)))
+        foreach (IGrouping<(string Group, string Medium), SteadyResult> group in report.Steady.GroupBy(
+            result => (result.Group, result.Medium)))
         {
             console.Write(Steady(group.Key.Group, group.Key.Medium, [.. group], report.Ratios));
         }
@@ -25,7 +26,8 @@ internal static class Tables
 
     private static Table Steady(string group, string medium, IReadOnlyList<SteadyResult> results, IReadOnlyList<Ratio> ratios)
     {
-        Table table = NewTable($"{group} on {medium}", "job", "stack", "rate", "p50 us", "p99 us", "CPU us/request", "peak RSS MiB", "colo is");
+        Table table = NewTable(
+            $"{group} on {medium}", "job", "stack", "rate", "p50 us", "p99 us", "CPU us/request", "peak RSS MiB", "colo is");
         string last = "";
         foreach (SteadyResult result in results)
         {
@@ -54,8 +56,10 @@ internal static class Tables
         foreach (FirstTouchResult result in results)
         {
             table.AddRow(
-                result.Medium, result.Stack, Number(result.Median.Iops, 0), Number(result.Median.MedianMicroseconds, 0), Number(result.Median.P99Microseconds, 0),
-                Number(result.Median.ServerCpuMicrosecondsPerRequest, 1), Number(result.BufferBytesPerByte, 1), Number(result.FileBytesPerByte, 1));
+                result.Medium, result.Stack, Number(result.Median.Iops, 0), Number(result.Median.MedianMicroseconds, 0),
+                Number(result.Median.P99Microseconds, 0),
+                Number(result.Median.ServerCpuMicrosecondsPerRequest, 1), Number(result.BufferBytesPerByte, 1),
+                Number(result.FileBytesPerByte, 1));
         }
 
         return table;
@@ -64,11 +68,13 @@ internal static class Tables
     private static Table Pauses(IReadOnlyList<PauseResult> results)
     {
         Table table = NewTable(
-            "checkpoint against buffer size", "medium", "stack", "written MiB", "buffer MiB", "call ms", "longest write ms", "typical write ms");
+            "checkpoint against buffer size", "medium", "stack", "written MiB", "buffer MiB", "call ms", "longest write ms",
+            "typical write ms");
         foreach (PauseResult result in results)
         {
             table.AddRow(
-                result.Medium, result.Stack, Number(result.WrittenBytes / (double)(1 << 20), 0), Number(result.BufferedBytes / (1 << 20), 0),
+                result.Medium, result.Stack, Number(result.WrittenBytes / (double)(1 << 20), 0),
+                Number(result.BufferedBytes / (1 << 20), 0),
                 Number(result.CallMilliseconds, 2), Number(result.LongestWriteMilliseconds, 2), Number(result.TypicalWriteMilliseconds, 3));
         }
 
@@ -87,5 +93,6 @@ internal static class Tables
         return table;
     }
 
-    private static string Number(double value, int digits) => value.ToString("N" + digits.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture);
+    private static string Number(double value, int digits) =>
+        value.ToString("N" + digits.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture);
 }

@@ -12,7 +12,8 @@ internal static class AllocatedBytes
 
     private static long Du(string path)
     {
-        ProcessStartInfo info = new("du", ["--block-size=1", "--summarize", path]) { RedirectStandardOutput = true, UseShellExecute = false };
+        ProcessStartInfo info = new(
+            "du", ["--block-size=1", "--summarize", path]) { RedirectStandardOutput = true, UseShellExecute = false };
         using Process du = Process.Start(info)!;
         string output = du.StandardOutput.ReadToEnd();
         du.WaitForExit();

@@ -12,7 +12,8 @@ internal sealed class ColoRawStack(RunningTool tool, NbdTarget target) : ToolSta
         RawDisk.CreateIfMissing(place.File("colo.raw"), place.LengthBytes);
         return new ColoRawStack(
             await StartAsync(
-                place, "colo.raw", socket, Environment.ProcessPath!, ServeCommand.Name, "--disk", place.File("colo.raw"), "--socket", socket, "--export", Export),
+                place, "colo.raw", socket, Environment.ProcessPath!, ServeCommand.Name, "--disk", place.File("colo.raw"), "--socket",
+                socket, "--export", Export),
             new NbdTarget(socket, Export));
     }
 }

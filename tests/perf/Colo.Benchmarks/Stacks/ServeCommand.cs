@@ -16,7 +16,8 @@ internal static class ServeCommand
         Option<string> export = new("--export") { Required = true };
         Command command = new(Name, "Serve a raw file (for the benchmark's own use)") { disk, socket, export };
         command.Hidden = true;
-        command.SetAction((arguments, _) => ServeAsync(arguments.GetValue(disk)!, arguments.GetValue(socket)!, arguments.GetValue(export)!));
+        command.SetAction(
+            (arguments, _) => ServeAsync(arguments.GetValue(disk)!, arguments.GetValue(socket)!, arguments.GetValue(export)!));
         return command;
     }
 

@@ -16,7 +16,8 @@ internal abstract class ToolStack(string name, RunningTool tool, NbdTarget targe
 
     public ValueTask DisposeAsync() => tool.DisposeAsync();
 
-    protected static async Task<RunningTool> StartAsync(StackPlace place, string diskName, string socket, string file, params string[] arguments)
+    protected static async Task<RunningTool> StartAsync(
+        StackPlace place, string diskName, string socket, string file, params string[] arguments)
     {
         RawDisk.CreateIfMissing(place.File(diskName), place.LengthBytes);
         RunningTool tool = RunningTool.Start(file, arguments);
@@ -34,7 +35,8 @@ internal sealed class NbdkitStack(RunningTool tool, NbdTarget target) : ToolStac
     {
         string socket = place.File("nbdkit.sock");
         return new NbdkitStack(
-            await StartAsync(place, "nbdkit.raw", socket, "nbdkit", "--foreground", "--unix", socket, "--exportname", Export, "file", place.File("nbdkit.raw")),
+            await StartAsync(place, "nbdkit.raw", socket, "nbdkit", "--foreground", "--unix", socket, "--exportname", Export, "file",
+                place.File("nbdkit.raw")),
             new NbdTarget(socket, Export));
     }
 }
@@ -48,7 +50,8 @@ internal sealed class QemuNbdStack(RunningTool tool, NbdTarget target) : ToolSta
         return new QemuNbdStack(
             await StartAsync(
                 place, "qemu-nbd.raw", socket,
-                "qemu-nbd", "-f", "raw", "--persistent", "--aio=io_uring", "--cache=writeback", "-k", socket, "-x", Export, place.File("qemu-nbd.raw")),
+                "qemu-nbd", "-f", "raw", "--persistent", "--aio=io_uring", "--cache=writeback", "-k", socket, "-x", Export,
+                place.File("qemu-nbd.raw")),
             new NbdTarget(socket, Export));
     }
 }

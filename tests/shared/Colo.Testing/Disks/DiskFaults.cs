@@ -39,7 +39,9 @@ internal sealed class DiskFaults : IDisposable
 
     public void Dispose() => answers.Dispose();
 
-    private static bool ReachesDisk(FuseOpcode opcode) => opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync or FuseOpcode.FsyncDirectory
-        or FuseOpcode.Create or FuseOpcode.MakeDirectory or FuseOpcode.Unlink or FuseOpcode.RemoveDirectory or FuseOpcode.Rename or FuseOpcode.Rename2
+    private static bool ReachesDisk(FuseOpcode opcode) =>
+        opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync or FuseOpcode.FsyncDirectory
+        or FuseOpcode.Create or FuseOpcode.MakeDirectory or FuseOpcode.Unlink or FuseOpcode.RemoveDirectory
+        or FuseOpcode.Rename or FuseOpcode.Rename2
         or FuseOpcode.SetAttributes or FuseOpcode.Fallocate;
 }

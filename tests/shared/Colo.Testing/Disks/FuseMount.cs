@@ -24,7 +24,8 @@ internal sealed class FuseMount : IAsyncDisposable
     private FuseMount(string directory, int channel, PassThrough files)
     {
         (this.directory, this.channel, this.files) = (directory, channel, files);
-        serving = Task.WhenAll(Enumerable.Range(0, Threads).Select(_ => Task.Factory.StartNew(Serve, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+        serving = Task.WhenAll(Enumerable.Range(0, Threads)
+            .Select(_ => Task.Factory.StartNew(Serve, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
     }
 
     /// <summary>Null while the mount is served.</summary>
@@ -39,7 +40,8 @@ internal sealed class FuseMount : IAsyncDisposable
         }
 
         PassThrough files = new(below, faults, cachesWrites);
-        string data = string.Create(CultureInfo.InvariantCulture, $"fd={channel},rootmode=40755,user_id=0,group_id=0,allow_other,default_permissions");
+        string data = string.Create(
+            CultureInfo.InvariantCulture, $"fd={channel},rootmode=40755,user_id=0,group_id=0,allow_other,default_permissions");
         int status = Posix.Mount(source, directory, FileSystemType, data);
         if (status < 0)
         {

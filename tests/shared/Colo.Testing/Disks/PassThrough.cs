@@ -14,7 +14,8 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
     public const int NoAnswer = int.MinValue;
     public const int MostWriteBytes = 128 << 10;
 
-    private const uint SetMode = 1, SetUser = 2, SetGroup = 4, SetSize = 8, SetAccess = 16, SetModified = 32, SetAccessNow = 128, SetModifiedNow = 256;
+    private const uint SetMode = 1, SetUser = 2, SetGroup = 4, SetSize = 8, SetAccess = 16, SetModified = 32, SetAccessNow = 128,
+    SetModifiedNow = 256;
 
     private readonly FuseNodes nodes = new(directory);
     private readonly ConcurrentDictionary<ulong, string[]> listings = new();
@@ -23,7 +24,8 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
     public void Dispose() => nodes.Dispose();
 
     /// <returns>The length of the reply's body, a negative errno, or <see cref="NoAnswer"/>.</returns>
-    public int Handle(FuseRequest request, Span<byte> reply) => faults.Meet(request.Opcode) is var fault and not 0 ? -fault : request.Opcode switch
+    public int Handle(FuseRequest request, Span<byte> reply) =>
+        faults.Meet(request.Opcode) is var fault and not 0 ? -fault : request.Opcode switch
     {
         FuseOpcode.Initialize => Initialize(request, reply),
         FuseOpcode.Lookup => Entry(request.Node, request.Name(0), reply),
@@ -64,7 +66,8 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
         BinaryPrimitives.WriteUInt32LittleEndian(reply, 7);
         BinaryPrimitives.WriteUInt32LittleEndian(reply[4..], Math.Min(request.UInt32(4), 39));
         BinaryPrimitives.WriteUInt32LittleEndian(reply[8..], request.UInt32(8));
-        BinaryPrimitives.WriteUInt32LittleEndian(reply[12..], request.UInt32(12) & (AsyncRead | BigWrites | (cachesWrites ? WritebackCache : 0)));
+        BinaryPrimitives.WriteUInt32LittleEndian(
+            reply[12..], request.UInt32(12) & (AsyncRead | BigWrites | (cachesWrites ? WritebackCache : 0)));
         BinaryPrimitives.WriteUInt16LittleEndian(reply[16..], 16);
         BinaryPrimitives.WriteUInt16LittleEndian(reply[18..], 12);
         BinaryPrimitives.WriteUInt32LittleEndian(reply[20..], MostWriteBytes);
@@ -116,7 +119,8 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
         int status = (valid & SetMode) != 0 ? Posix.ChangeMode(path, request.UInt32(68) & 0xfff) : 0;
         if (status >= 0 && (valid & (SetUser | SetGroup)) != 0)
         {
-            status = Posix.ChangeOwner(path, (valid & SetUser) != 0 ? request.UInt32(76) : uint.MaxValue, (valid & SetGroup) != 0 ? request.UInt32(80) : uint.MaxValue);
+            status = Posix.ChangeOwner(path, (valid & SetUser) != 0 ? request.UInt32(76) : uint.MaxValue,
+                (valid & SetGroup) != 0 ? request.UInt32(80) : uint.MaxValue);
         }
 
         if (status >= 0 && (valid & SetSize) != 0)
@@ -128,8 +132,10 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
         {
             status = Posix.SetTimes(path,
             [
-                request.Int64(32), (valid & SetAccess) == 0 ? Posix.UTIME_OMIT : (valid & SetAccessNow) != 0 ? Posix.UTIME_NOW : request.UInt32(56),
-                request.Int64(40), (valid & SetModified) == 0 ? Posix.UTIME_OMIT : (valid & SetModifiedNow) != 0 ? Posix.UTIME_NOW : request.UInt32(60),
+                request.Int64(32),
+                (valid & SetAccess) == 0 ? Posix.UTIME_OMIT : (valid & SetAccessNow) != 0 ? Posix.UTIME_NOW : request.UInt32(56),
+                request.Int64(40),
+                (valid & SetModified) == 0 ? Posix.UTIME_OMIT : (valid & SetModifiedNow) != 0 ? Posix.UTIME_NOW : request.UInt32(60),
             ]);
         }
 
@@ -159,7 +165,8 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
     private int Create(FuseRequest request, Span<byte> reply)
     {
         string name = request.Name(16);
-        int fd = Posix.OpenAt(nodes.Descriptor(request.Node), name, ((int)request.UInt32(0) & ~Posix.O_DIRECT) | Posix.O_CREAT, request.UInt32(4));
+        int fd = Posix.OpenAt(
+            nodes.Descriptor(request.Node), name, ((int)request.UInt32(0) & ~Posix.O_DIRECT) | Posix.O_CREAT, request.UInt32(4));
         int entry = fd < 0 ? fd : Entry(request.Node, name, reply);
         if (entry < 0)
         {

@@ -23,7 +23,8 @@ internal static unsafe partial class Posix
 
     public static int Open(string path, int flags) => Answer(open(path, flags | O_CLOEXEC, 0));
 
-    public static int OpenAt(int directory, string name, int flags, uint mode = 0) => Answer(openat(directory, name, flags | O_CLOEXEC, mode));
+    public static int OpenAt(int directory, string name, int flags, uint mode = 0) =>
+        Answer(openat(directory, name, flags | O_CLOEXEC, mode));
 
     public static int Read(int fd, Span<byte> into)
     {
@@ -82,7 +83,8 @@ internal static unsafe partial class Posix
         }
     }
 
-    public static int Mount(string source, string target, string type, string data) => Answer(mount(source, target, type, NoSuidNoDev, data));
+    public static int Mount(string source, string target, string type, string data) =>
+        Answer(mount(source, target, type, NoSuidNoDev, data));
 
     public static int Close(int fd) => Answer(close(fd));
 
@@ -98,7 +100,8 @@ internal static unsafe partial class Posix
 
     public static int UnlinkAt(int directory, string name, int flags) => Answer(unlinkat(directory, name, flags));
 
-    public static int RenameAt(int from, string name, int to, string newName, uint flags) => Answer(renameat2(from, name, to, newName, flags));
+    public static int RenameAt(int from, string name, int to, string newName, uint flags) =>
+        Answer(renameat2(from, name, to, newName, flags));
 
     public static int ChangeMode(string path, uint mode) => Answer(chmod(path, mode));
 

@@ -73,7 +73,8 @@ public sealed class ColoCluster : IAsyncDisposable
     /// </summary>
     public string[] OperatorArguments(params IReadOnlyList<string> more) =>
     [
-        $"--namespace={Namespace}", $"--watch-namespaces={Namespace}", $"--kubeconfig={OperatorKubeconfig}", "--leader-elect=false", .. more,
+        $"--namespace={Namespace}", $"--watch-namespaces={Namespace}", $"--kubeconfig={OperatorKubeconfig}", "--leader-elect=false",
+        .. more,
     ];
 
     public OperatorProcess StartOperator(params IReadOnlyList<string> more) => OperatorProcess.Start(OperatorArguments(more));
@@ -117,7 +118,8 @@ public sealed class ColoCluster : IAsyncDisposable
         }
     }
 
-    public async Task<bool> ExistsAsync(string name) => (await Server.SendAsync(HttpMethod.Get, PathOf(name))).Code != HttpStatusCode.NotFound;
+    public async Task<bool> ExistsAsync(string name) =>
+        (await Server.SendAsync(HttpMethod.Get, PathOf(name))).Code != HttpStatusCode.NotFound;
 
     /// <summary>Reasons of the Events about a volume.</summary>
     public async Task<IReadOnlyList<string>> EventsAsync(string name) =>
@@ -158,7 +160,8 @@ public sealed class ColoCluster : IAsyncDisposable
     /// <summary>Installs the CRD and the chart's RBAC rules.</summary>
     private async Task InstallAsync()
     {
-        await Admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
+        await Admin.OutputAsync(
+            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
         await Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
         ToolResult chart = await Tool.RunAsync(
             await KubePrograms.PathOfAsync("helm"),

@@ -51,7 +51,8 @@ public sealed class KubeApiServer : IAsyncDisposable
     public Kubectl Admin { get; }
 
     /// <param name="extraArguments">More arguments of kube-apiserver, such as <c>--watch-cache=false</c>; a later one wins.</param>
-    public static Task<KubeApiServer> StartAsync(params IReadOnlyList<string> extraArguments) => StartAsync(IPAddress.Loopback, extraArguments);
+    public static Task<KubeApiServer> StartAsync(params IReadOnlyList<string> extraArguments) =>
+        StartAsync(IPAddress.Loopback, extraArguments);
 
     /// <param name="bind">The address to listen on, for example one that other network namespaces can reach.</param>
     /// <param name="extraArguments">As above.</param>
@@ -59,7 +60,8 @@ public sealed class KubeApiServer : IAsyncDisposable
         StartAsync(new KubeApiServer(bind, extraArguments));
 
     /// <summary>
-    /// The API server of eng/crdserver. It has no other resources than custom ones. Every namespace exists, and every user may do everything
+    /// The API server of eng/crdserver. It has no other resources than custom ones. Every namespace exists, and every user may do
+    /// everything
     /// that the policies admit.
     /// </summary>
     /// <param name="policiesDirectory">Manifests (*.yaml) of ValidatingAdmissionPolicies and their bindings.</param>
@@ -208,7 +210,8 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <returns>False if the server exited, most likely because its port was taken.</returns>
     private async Task<bool> TryStartAsync(bool lastAttempt = true)
     {
-        string program = onlyCustomResources ? await KubePrograms.CustomResourceServerAsync() : await KubePrograms.PathOfAsync("kube-apiserver");
+        string program = onlyCustomResources
+            ? await KubePrograms.CustomResourceServerAsync() : await KubePrograms.PathOfAsync("kube-apiserver");
         KubeProcess started = KubeProcess.Start(program, Arguments());
         bool ready = false;
         try

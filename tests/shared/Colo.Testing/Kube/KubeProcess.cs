@@ -79,7 +79,8 @@ internal sealed class KubeProcess : IAsyncDisposable
             string name = (await File.ReadAllTextAsync($"/proc/{pid}/comm")).Trim();
             if (program.StartsWith(name, StringComparison.Ordinal))
             {
-                (await Tool.RunAsync("kill", "-" + signal, int.Parse(pid, CultureInfo.InvariantCulture).ToString(CultureInfo.InvariantCulture))).EnsureSuccess();
+                (await Tool.RunAsync("kill", "-" + signal,
+                    int.Parse(pid, CultureInfo.InvariantCulture).ToString(CultureInfo.InvariantCulture))).EnsureSuccess();
                 return;
             }
         }

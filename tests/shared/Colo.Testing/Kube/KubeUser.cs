@@ -11,7 +11,8 @@ public sealed record KubeUser(string Name, string Group, IReadOnlyDictionary<str
     public static KubeUser ServiceAccount(string namespaceName, string name, string? node) => new(
         $"system:serviceaccount:{namespaceName}:{name}",
         "system:serviceaccounts:" + namespaceName,
-        node is null ? new Dictionary<string, string>() : new Dictionary<string, string> { ["authentication.kubernetes.io/node-name"] = node });
+        node is null
+            ? new Dictionary<string, string>() : new Dictionary<string, string> { ["authentication.kubernetes.io/node-name"] = node });
 
     public void Impersonate(HttpRequestHeaders headers)
     {

@@ -6,7 +6,8 @@ namespace Colo.Testing.Kube;
 internal static class KubeconfigFile
 {
     public static Task WithCertificateAsync(string path, Uri server, string authorityPem, PemPair client) =>
-        WriteAsync(path, server, authorityPem, $"client-certificate-data: {Base64(client.Certificate)}, client-key-data: {Base64(client.Key)}");
+        WriteAsync(
+            path, server, authorityPem, $"client-certificate-data: {Base64(client.Certificate)}, client-key-data: {Base64(client.Key)}");
 
     public static Task WithTokenAsync(string path, Uri server, string authorityPem, string token) =>
         WriteAsync(path, server, authorityPem, $"token: {token}");

@@ -26,7 +26,8 @@ public sealed class GuestVm : IAsyncDisposable
         return new GuestVm(RunningTool.Start(
             "qemu-system-x86_64",
             [
-                "-M", "pc", "-accel", "tcg", "-m", "256", "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio",
+                "-M", "pc", "-accel", "tcg", "-m", "256", "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial",
+                "stdio",
                 "-kernel", boot.KernelPath, "-initrd", boot.InitramfsPath, "-append", append,
                 "-blockdev", $"driver=nbd,node-name=disk,server.type=unix,server.path={nbdSocket},export={export},reconnect-delay=120",
                 "-device", "virtio-blk-pci,drive=disk,werror=stop,rerror=stop",

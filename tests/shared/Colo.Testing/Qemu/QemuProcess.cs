@@ -20,7 +20,9 @@ public sealed class QemuProcess : IAsyncDisposable
 
     public QmpClient Qmp { get; }
 
-    /// <summary>A second QMP monitor, for a program under test: each takes one client at a time, and <see cref="Qmp"/> stays connected.</summary>
+    /// <summary>
+    /// A second QMP monitor, for a program under test: each takes one client at a time, and <see cref="Qmp"/> stays connected.
+    /// </summary>
     public string SecondControlSocket { get; }
 
     public int Pid => tool.Pid;
@@ -50,7 +52,8 @@ public sealed class QemuProcess : IAsyncDisposable
     public Task AddNodeAsync(JsonObject options) => Qmp.ExecuteAsync("blockdev-add", options);
 
     public Task ServeAsync(string nbdSocket) =>
-        Qmp.ExecuteAsync("nbd-server-start", new() { ["addr"] = new JsonObject { ["type"] = "unix", ["data"] = new JsonObject { ["path"] = nbdSocket } } });
+        Qmp.ExecuteAsync("nbd-server-start",
+            new() { ["addr"] = new JsonObject { ["type"] = "unix", ["data"] = new JsonObject { ["path"] = nbdSocket } } });
 
     public Task ServeTcpAsync(int port) =>
         Qmp.ExecuteAsync("nbd-server-start", new() { ["addr"] = new JsonObject { ["type"] = "inet", ["data"] = Inet(port) } });

@@ -35,7 +35,8 @@ public sealed class TestAuthority : IDisposable
     /// <param name="more">One more DNS name.</param>
     /// <param name="commonNameOnly">Omit the DNS name.</param>
     /// <param name="serverOnly">Do not allow client authentication.</param>
-    public X509Certificate2 Issue(string dnsName, bool expired = false, string? more = null, bool commonNameOnly = false, bool serverOnly = false)
+    public X509Certificate2 Issue(
+        string dnsName, bool expired = false, string? more = null, bool commonNameOnly = false, bool serverOnly = false)
     {
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = new($"CN={dnsName}", key, HashAlgorithmName.SHA256);
