@@ -123,6 +123,15 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     /// <summary>Never retries, because the kernel reports a lost page only once.</summary>
     public BlockStatus SyncData() => Result(Libc.Fdatasync(Number));
 
+    /// <summary>True if the file has no name any more. It asks for no timestamps, which would make the next write update them.</summary>
+    public bool IsDeleted()
+    {
+        StatxBuffer stat;
+        return Libc.Statx(Number, string.Empty, Constants.AT_EMPTY_PATH, Constants.STATX_NLINK, &stat) == 0
+            && (stat.Mask & Constants.STATX_NLINK) != 0
+            && stat.Links == 0;
+    }
+
     public BlockStatus SyncAll() => Result(Libc.Fsync(Number));
 
     /// <summary>Drops the clean pages of a range. A length of 0 means up to the end of the file.</summary>

@@ -29,7 +29,7 @@ public sealed class RawFile : ILocalDisk
         this.facts = facts;
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), maxWorkers);
-        durability = new Durability(descriptor, descriptor.SyncData, slowFlush);
+        durability = new Durability(descriptor, SyncData, slowFlush);
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
         Capabilities = new DeviceCapabilities(
@@ -385,6 +385,9 @@ public sealed class RawFile : ILocalDisk
 
     private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer bounce) =>
         facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce) : descriptor.Write(offsetBytes, source);
+
+    /// <summary>Nothing in a deleted file is durable, although Linux syncs it without an error.</summary>
+    private BlockStatus SyncData() => descriptor.IsDeleted() ? BlockStatus.IoError : descriptor.SyncData();
 
     private BlockStatus Synced(IoRequest request, BlockStatus status) =>
         status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;

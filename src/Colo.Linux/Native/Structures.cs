@@ -40,6 +40,9 @@ internal struct StatxBuffer
     [FieldOffset(4)]
     public uint BlockSize;
 
+    [FieldOffset(16)]
+    public uint Links;
+
     [FieldOffset(20)]
     public uint Owner;
 

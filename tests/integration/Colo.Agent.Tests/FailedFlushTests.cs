@@ -106,6 +106,19 @@ public class FailedFlushTests
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
+    [Fact]
+    public async Task A_secondary_whose_disk_file_was_deleted_is_not_promoted_and_becomes_stale()
+    {
+        await using AgentPair pair = await StartAsync();
+        string uid = await pair.CreateAsync("deleted");
+        File.Delete(pair.B.DiskPath(uid));
+
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
     private static async Task StartAndAttachAsync(AgentPair pair, string uid, bool wait)
     {
         await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
