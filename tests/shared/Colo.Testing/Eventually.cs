@@ -6,7 +6,10 @@ namespace Colo.Testing;
 public static class Eventually
 {
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>The pause grows with the wait, because polling takes CPU time from the processes that the test waits for.</summary>
+    private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(150);
 
     public static async Task TrueAsync(Func<Task<bool>> condition, string what)
     {
@@ -18,7 +21,8 @@ public static class Eventually
                 throw new TimeoutException($"timed out after {Bound}: {what}");
             }
 
-            await Task.Delay(Interval);
+            TimeSpan pause = ShortestPause + (Stopwatch.GetElapsedTime(start) / 10);
+            await Task.Delay(pause < LongestPause ? pause : LongestPause);
         }
     }
 

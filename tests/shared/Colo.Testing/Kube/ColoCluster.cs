@@ -55,12 +55,7 @@ public sealed class ColoCluster : IAsyncDisposable
     public async Task<AgentUnderTest> AddNodeAsync(string letter, string kubeconfig, SkewedClock? clock, IReadOnlyList<string> extra)
     {
         string name = Node(letter);
-        await Admin.ApplyAsync(
-            $$"""
-            apiVersion: v1
-            kind: Node
-            metadata: {name: {{name}}, labels: {kubernetes.io/hostname: {{name}} } }
-            """);
+        await Server.CreateAsync("/api/v1/nodes", name, new JsonObject { ["kubernetes.io/hostname"] = name });
         string[] arguments = ["--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace, .. extra];
         AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree()) { Clock = clock };
         agents[name] = agent;
@@ -85,7 +80,8 @@ public sealed class ColoCluster : IAsyncDisposable
         kind: ReplicatedVolume
         metadata: {name: {{name}}, namespace: {{Namespace}}}
         spec: { {{spec}} }
-        """);
+        """,
+        "--validate=false");
 
     /// <summary>Avoids kubectl, which costs too much CPU time for polling.</summary>
     public Task<JsonNode> VolumeAsync(string name) => GetAsync(PathOf(name));
@@ -151,7 +147,7 @@ public sealed class ColoCluster : IAsyncDisposable
 
         foreach (string node in agents.Keys)
         {
-            await Admin.RunAsync("delete", "node", node, "--wait=false");
+            await Admin.RunAsync("delete", "--raw", $"/api/v1/nodes/{node}");
         }
 
         directory.Dispose();
@@ -160,9 +156,7 @@ public sealed class ColoCluster : IAsyncDisposable
     /// <summary>Installs the CRD and the chart's RBAC rules.</summary>
     private async Task InstallAsync()
     {
-        await Admin.OutputAsync(
-            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
-        await Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
+        await Server.InstallCrdAsync();
         ToolResult chart = await Tool.RunAsync(
             await KubePrograms.PathOfAsync("helm"),
             [
@@ -172,7 +166,7 @@ public sealed class ColoCluster : IAsyncDisposable
                 "--show-only", "templates/serviceaccounts.yaml", "--show-only", "templates/rbac-operator.yaml",
                 "--show-only", "templates/rbac-agent.yaml",
             ]);
-        await Admin.ApplyAsync(chart.EnsureSuccess());
+        await Admin.ApplyAsync(chart.EnsureSuccess(), "--validate=false");
         OperatorKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-operator");
         agentKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-agent");
     }

@@ -34,6 +34,8 @@ internal sealed class EtcdServer : IAsyncDisposable
                     "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
                     "--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer, "--initial-cluster=test=" + peer,
                     "--log-level=warn",
+                    // A single member elects itself, which would otherwise take up to a second.
+                    "--heartbeat-interval=20", "--election-timeout=100",
                 ]);
             HttpClient http = new() { BaseAddress = new Uri(client) };
             if (await process.WaitUntilAsync(() => IsHealthyAsync(http)))

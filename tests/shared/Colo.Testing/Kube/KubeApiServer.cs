@@ -25,6 +25,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     private readonly IPAddress bind;
     private readonly IReadOnlyList<string> extraArguments;
     private readonly bool onlyCustomResources;
+    private readonly Lazy<Task> crd;
     private HttpClient? adminHttp;
     private EtcdServer? etcd;
     private KubeProcess? process;
@@ -37,6 +38,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         this.onlyCustomResources = onlyCustomResources;
         AdminKubeconfig = directory.File("admin.kubeconfig");
         Admin = KubectlFor(AdminKubeconfig);
+        crd = new(ApplyCrdAsync);
     }
 
     public Uri Address { get; private set; } = new("https://127.0.0.1");
@@ -160,6 +162,19 @@ public sealed class KubeApiServer : IAsyncDisposable
         }
     }
 
+    /// <summary>Creates an object that has only a name and labels.</summary>
+    public async Task CreateAsync(string collection, string name, JsonObject? labels = null)
+    {
+        JsonObject body = new() { ["metadata"] = new JsonObject { ["name"] = name, ["labels"] = labels } };
+        if (await SendAsync(HttpMethod.Post, collection, body) is { IsSuccess: false } answer)
+        {
+            throw new InvalidOperationException($"cannot create {collection}/{name}: {answer.Body}");
+        }
+    }
+
+    /// <summary>Installs the CRD of ReplicatedVolume. Only the first call does the work.</summary>
+    public Task InstallCrdAsync() => crd.Value;
+
     public async Task RestartAsync()
     {
         await StopAsync();
@@ -188,6 +203,13 @@ public sealed class KubeApiServer : IAsyncDisposable
     }
 
     private KubeProcess Running => process ?? throw new InvalidOperationException("it is stopped");
+
+    private async Task ApplyCrdAsync()
+    {
+        string manifest = Path.Combine(Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");
+        await Admin.OutputAsync("apply", "--validate=false", "-f", manifest);
+        await Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
+    }
 
     private async Task StartFirstAsync()
     {

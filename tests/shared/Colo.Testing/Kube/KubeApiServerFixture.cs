@@ -21,7 +21,7 @@ public sealed class KubeApiServerFixture : IAsyncLifetime
     public async Task<string> NewNamespaceAsync()
     {
         string name = $"test-{Interlocked.Increment(ref namespaces)}";
-        await Admin.OutputAsync("create", "namespace", name);
+        await Server.CreateAsync("/api/v1/namespaces", name);
         return name;
     }
 
