@@ -4,13 +4,13 @@ using Colo.Testing;
 
 namespace Colo.Simulation.Tests;
 
-/// <summary>Some seeds that are always the same, and some that are new each time: whatever is found can be had again by its number.</summary>
+/// <summary>Runs a fixed range of seeds. `make simulate` runs more, and random ones.</summary>
 public sealed partial class BoundedRunTests(ITestOutputHelper output)
 {
     /// <summary>Enough for every fault and every transition of <see cref="MustBeExercised"/>.</summary>
     private const int Seeds = 149;
 
-    /// <summary>Names of the coverage table, as the simulator counts them. What is not counted was never tested.</summary>
+    /// <summary>Entries that the coverage table must have.</summary>
     private static readonly string[] MustBeExercised =
     [
         .. Enum.GetNames<Faults.FaultKind>().Select(kind => $"fault:{kind}"),
@@ -30,12 +30,16 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "check:2 a copy that misses writes is promoted", "check:15 verified", "check:15 verified and repaired",
         "check:10 full", "check:10 by the map", "check:10 as equal", "check:12 requests", "check:12 buffers",
         "case:a third node", "case:both down, the stale one back first", "case:call repeated PrepareRequest", "case:failover during resync", "case:the map rots in use",
+        "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
     ];
+
+    private static readonly Lazy<Task<ToolResult>> AllSeeds =
+        new(() => Simulator.RunAsync("--seeds", Seeds.ToString(CultureInfo.InvariantCulture), "--each", "--coverage"));
 
     [Fact]
     public async Task Every_seed_keeps_every_promise_and_every_fault_and_transition_is_exercised()
     {
-        ToolResult result = await Simulator.RunAsync("--seeds", Seeds.ToString(CultureInfo.InvariantCulture), "--coverage");
+        ToolResult result = await AllSeeds.Value;
         output.WriteLine(result.Output);
         result.EnsureSuccess();
         HashSet<string> exercised = [.. Counts().Matches(result.Output).Select(m => m.Groups["what"].Value)];
@@ -43,33 +47,24 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task New_seeds_keep_every_promise_too()
-    {
-        string first = Random.Shared.Next(1_000_000, int.MaxValue).ToString(CultureInfo.InvariantCulture);
-        ToolResult result = await Simulator.RunAsync("--first", first, "--seeds", "1000", "--seconds", "15");
-        output.WriteLine(result.Output);
-        result.EnsureSuccess();
-    }
-
-    [Fact]
     public async Task The_same_seed_gives_the_same_trace_to_the_byte()
     {
-        // In two processes, one of which has run another seed before: nothing that is left over changes anything.
+        // The second process has run other seeds before, which must not matter.
         string alone = (await Simulator.RunAsync("--first", "22", "--seeds", "1", "--each")).EnsureSuccess();
-        string after = (await Simulator.RunAsync("--first", "21", "--seeds", "2", "--each")).EnsureSuccess();
+        string after = (await AllSeeds.Value).EnsureSuccess();
         string line = alone.Split('\n')[0];
         line.ShouldStartWith("seed 22: ");
-        after.Split('\n')[1].ShouldBe(line);
+        after.Split('\n')[21].ShouldBe(line);
         after.Split('\n')[0].Split(' ')[2].ShouldNotBe(line.Split(' ')[2]);
     }
 
     [Theory]
     [InlineData("--seed")]
     [InlineData("--seeds", "many")]
-    [InlineData("--mutant", "nobody")]
-    public async Task An_invalid_argument_prints_the_usage(params string[] words)
+    [InlineData("--mutant", "unknown")]
+    public async Task An_invalid_argument_prints_the_usage(params string[] arguments)
     {
-        ToolResult result = await Simulator.RunAsync(words);
+        ToolResult result = await Simulator.RunAsync(arguments);
         result.ExitCode.ShouldBe(64);
         result.Error.ShouldContain("--seeds");
     }

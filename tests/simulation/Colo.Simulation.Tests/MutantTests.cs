@@ -3,42 +3,28 @@ using Colo.Testing;
 
 namespace Colo.Simulation.Tests;
 
-/// <summary>Each planted bug is found: what would let one of these pass would let the like of it pass in the product.</summary>
+/// <summary>A simulator that misses a planted bug would miss a similar bug in the product.</summary>
 public sealed class MutantTests(ITestOutputHelper output)
 {
-    private const int MostSeeds = 150;
+    private const int MaxSeeds = 150;
 
-    /// <summary>Those that take more than a few seeds: which one found it last. It is tried first, to spare time; where the schedule has
-    /// changed since, all are.</summary>
+    /// <summary>The seed that last found each bug. It is tried first to save time. If it misses, all seeds are tried.</summary>
     private static readonly Dictionary<string, int> LastFound = new(StringComparer.Ordinal)
     {
-        ["adopted-holes-are-data"] = 13,
-        ["empty-replica-allowed"] = 27,
-        ["forward-error-swallowed"] = 11,
-        ["hung-disk-not-noticed"] = 34,
-        ["former-connection-not-cut"] = 174,
-        ["older-copy-serves"] = 99,
-        ["peers-map-ignored"] = 43,
-        ["remount-not-seen"] = 58,
-        ["revision-ignored"] = 8,
-        ["torn-map-trusted"] = 37,
-        ["unknown-taken-for-known"] = 29,
     };
+
+    private static readonly Lazy<Task<ToolResult>> Search = new(() => Simulator.RunAsync(
+        "--find", string.Join(',', Planted.All.Keys.Select(m => $"{m}={LastFound.GetValueOrDefault(m, 1)}")), "--seeds", $"{MaxSeeds}"));
 
     public static TheoryData<string> All => [.. Planted.All.Keys];
 
     [Theory, MemberData(nameof(All))]
-    public async Task It_is_found(string mutant)
+    public async Task The_planted_bug_is_found(string mutant)
     {
-        bool isFound = (LastFound.TryGetValue(mutant, out int seed) && await FindsAsync(mutant, seed, 1)) || await FindsAsync(mutant, 1, MostSeeds);
-        isFound.ShouldBeTrue($"{mutant} was not found within {MostSeeds} seeds");
-    }
-
-    private async Task<bool> FindsAsync(string mutant, int first, int count)
-    {
-        ToolResult result = await Simulator.RunAsync("--mutant", mutant, "--first", $"{first}", "--seeds", $"{count}", "--stop");
-        output.WriteLine(result.Output);
+        ToolResult result = await Search.Value;
         result.ExitCode.ShouldBeInRange(0, 1, result.Error);
-        return result.ExitCode == 1 && result.Output.Contains("FAILED", StringComparison.Ordinal);
+        string line = result.Output.Split('\n').Single(l => l.StartsWith($"{mutant}: ", StringComparison.Ordinal));
+        output.WriteLine(line);
+        line.ShouldStartWith($"{mutant}: found by seed ");
     }
 }

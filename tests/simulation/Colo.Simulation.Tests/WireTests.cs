@@ -4,7 +4,7 @@ using Colo.Simulation.Checks;
 
 namespace Colo.Simulation.Tests;
 
-/// <summary>What the simulator looks at on each connection would notice the replies that no server may send.</summary>
+/// <summary>The check of NBD connections detects protocol violations.</summary>
 public sealed class WireTests
 {
     private readonly List<string> violations = [];

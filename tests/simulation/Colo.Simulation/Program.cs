@@ -10,6 +10,11 @@ if (options is null)
     return 64;
 }
 
+if (options.Find.Count > 0)
+{
+    return await MutantSearch.FindAllAsync(options) ? 0 : 1;
+}
+
 Coverage coverage = new();
 TimeSpan simulated = TimeSpan.Zero;
 Stopwatch watch = Stopwatch.StartNew();

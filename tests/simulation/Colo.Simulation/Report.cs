@@ -36,7 +36,7 @@ internal static class Report
     {
         if (options.ShowsCoverage)
         {
-            foreach ((string what, long count) in coverage.Counts)
+            foreach ((string what, long count) in coverage.Counts.OrderBy(c => c.Key, StringComparer.Ordinal))
             {
                 Console.WriteLine($"{count,10} {what}");
             }

@@ -8,6 +8,7 @@ internal sealed record SimulationOptions
     private const string Usage = """
         Colo.Simulation [--first SEED] [--seeds N] [--seconds S] [--mutant NAME] [--stop] [--each] [--coverage]
         Colo.Simulation --seed SEED [--without 3,5] [--trace] [--mutant NAME]
+        Colo.Simulation --find NAME[=SEED],... [--first SEED] [--seeds N]
         """;
 
     public long FirstSeed { get; private set; } = 1;
@@ -18,6 +19,9 @@ internal sealed record SimulationOptions
     public TimeSpan? Limit { get; private set; }
 
     public string? Mutant { get; private set; }
+
+    /// <summary>Planted bugs to search for, each with the seed to try first.</summary>
+    public IReadOnlyList<(string Name, long Seed)> Find { get; private set; } = [];
 
     /// <summary>Numbers of the schedule's faults that are left out.</summary>
     public IReadOnlyList<int> Without { get; private set; } = [];
@@ -58,6 +62,9 @@ internal sealed record SimulationOptions
                         options.Mutant = Next();
                         _ = Mutants.Mutant.Named(options.Mutant);
                         break;
+                    case "--find":
+                        options.Find = [.. Next().Split(',').Select(MutantAndSeed)];
+                        break;
                     case "--without":
                         options.Without = [.. Next().Split(',', StringSplitOptions.RemoveEmptyEntries).Select(n => (int)Number(n))];
                         break;
@@ -89,6 +96,13 @@ internal sealed record SimulationOptions
             errors.WriteLine(Usage);
             return null;
         }
+    }
+
+    private static (string Name, long Seed) MutantAndSeed(string word)
+    {
+        string[] parts = word.Split('=', 2);
+        _ = Mutants.Mutant.Named(parts[0]);
+        return (parts[0], parts.Length > 1 ? Number(parts[1]) : 1);
     }
 
     private static long Number(string word) => long.TryParse(word, NumberStyles.None, CultureInfo.InvariantCulture, out long number)

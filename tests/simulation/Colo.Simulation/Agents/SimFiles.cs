@@ -44,7 +44,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
             // The agent may flush when no guest asks for it. That such a disk may lose data with its power is a documented limit.
             FlushFailed = spec.Role == Role.Primary ? parts.World.Registers.FlushFailed : null,
         };
-        return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk);
+        Machine.OpenDisk = disk;
+        return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk, parts.Mutant);
     }
 
     public string CacheLife(StoredReplica last) => parts.Mutant.SeesRemounts ? Machine.CacheLife : $"{Machine.Boot}/0";
@@ -98,9 +99,9 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         }
     }
 
-    private sealed class OpenedDisk(IBlockDevice wrapped, SimDisk disk) : WrappedDevice(wrapped), ILocalDisk
+    private sealed class OpenedDisk(IBlockDevice wrapped, SimDisk disk, Mutant mutant) : WrappedDevice(wrapped), ILocalDisk
     {
-        public BlockStatus FlushFailure => disk.HasFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
+        public BlockStatus FlushFailure => disk.HasFailedFlush && mutant.SeesFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
     }
 
     private sealed class OpenedLineage(ILineageStore wrapped) : WrappedLineage(wrapped), IReplicaLineageFiles

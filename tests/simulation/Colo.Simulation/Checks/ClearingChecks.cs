@@ -10,12 +10,19 @@ namespace Colo.Simulation.Checks;
 /// </summary>
 internal sealed class ClearingChecks(SimWorld world)
 {
-    private const string Promise = "6 a bit is cleared only after the target's durable answer";
+    private const string Promise = "6 a bit is cleared only when the grain is durable on both disks";
 
     /// <summary>When the latest flush that this primary's target has answered was asked for.</summary>
     private readonly Dictionary<string, (string Peer, long AskedAt)> flushed = new(StringComparer.Ordinal);
 
-    public void Attached(Machine primary, string peer) => flushed[primary.Node] = (peer, -1);
+    /// <summary>By primary: <see cref="Medium.Writes"/> at the last attach. The activity log covers later writes.</summary>
+    private readonly Dictionary<string, long> writesAtAttach = new(StringComparer.Ordinal);
+
+    public void Attached(Machine primary, string peer)
+    {
+        flushed[primary.Node] = (peer, -1);
+        writesAtAttach[primary.Node] = primary.Medium!.Writes;
+    }
 
     public void Flushed(Machine primary, string peer, long askedAt) => flushed[primary.Node] = (peer, askedAt);
 
@@ -27,12 +34,14 @@ internal sealed class ClearingChecks(SimWorld world)
             return;
         }
 
+        byte[] before = new byte[bits.Length];
+        files.Read(offsetBytes, before);
         for (int i = 0; i < bits.Length; i++)
         {
             for (int bit = 0; bit < 8; bit++)
             {
                 long grain = ((offsetBytes + i) * 8) + bit;
-                if ((bits[i] & (1 << bit)) == 0 && files.IsMarked(grain * LineageFiles.GrainBytes))
+                if ((before[i] & ~bits[i] & (1 << bit)) != 0)
                 {
                     Check(machine, files, grain);
                     world.Coverage.Count("check:6 cleared");
@@ -81,6 +90,16 @@ internal sealed class ClearingChecks(SimWorld world)
         {
             world.Violated(new(Promise, $"{machine.Node} clears grain {grain}, and sector {sector} is not stable on {target.Node}"));
             return;
+        }
+
+        for (int sector = first; sector < end; sector++)
+        {
+            if (!machine.Medium.IsWrittenSince(sector, writesAtAttach.GetValueOrDefault(machine.Node))
+                && !machine.Medium.Sector(sector).SequenceEqual(machine.Medium.StableSector(sector)))
+            {
+                world.Violated(new(Promise, $"{machine.Node} clears grain {grain}, but sector {sector} is not durable on its own disk"));
+                return;
+            }
         }
     }
 }

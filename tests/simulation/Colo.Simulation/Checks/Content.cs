@@ -1,4 +1,4 @@
-using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using Colo.Blocks;
 using Colo.Simulation.World;
 
@@ -12,10 +12,9 @@ internal static class Content
 
     public static void Fill(Span<byte> buffer, int firstSector, int value)
     {
-        for (int i = 0; i < buffer.Length; i += 8)
+        for (int i = 0; i < buffer.Length / Medium.SectorBytes; i++)
         {
-            BinaryPrimitives.WriteInt32LittleEndian(buffer[i..], value);
-            BinaryPrimitives.WriteInt32LittleEndian(buffer[(i + 4)..], firstSector + (i / Medium.SectorBytes));
+            MemoryMarshal.Cast<byte, long>(buffer.Slice(i * Medium.SectorBytes, Medium.SectorBytes)).Fill(Word(value, firstSector + i));
         }
     }
 
@@ -27,16 +26,9 @@ internal static class Content
             return 0;
         }
 
-        int value = BinaryPrimitives.ReadInt32LittleEndian(sector);
-        for (int i = 0; i < sector.Length; i += 8)
-        {
-            if (BinaryPrimitives.ReadInt32LittleEndian(sector[i..]) != value || BinaryPrimitives.ReadInt32LittleEndian(sector[(i + 4)..]) != number)
-            {
-                return Torn;
-            }
-        }
-
-        return value > 0 ? value : Torn;
+        ReadOnlySpan<long> words = MemoryMarshal.Cast<byte, long>(sector);
+        int value = (int)words[0];
+        return value > 0 && !words.ContainsAnyExcept(Word(value, number)) ? value : Torn;
     }
 
     public static int[] ValuesOf(ReadOnlySpan<byte> disk, int firstSector = 0)
@@ -49,4 +41,6 @@ internal static class Content
 
         return values;
     }
+
+    private static long Word(int value, int sector) => ((long)sector << 32) | (uint)value;
 }

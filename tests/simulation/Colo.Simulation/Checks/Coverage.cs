@@ -3,7 +3,7 @@ namespace Colo.Simulation.Checks;
 /// <summary>How often each fault was injected and each transition was made: what was never exercised was never tested.</summary>
 internal sealed class Coverage
 {
-    private readonly SortedDictionary<string, long> counts = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> counts = new(StringComparer.Ordinal);
 
     public IReadOnlyDictionary<string, long> Counts => counts;
 

@@ -212,8 +212,7 @@ internal sealed class Registers
             List<Value> values = sectors[i];
             if (values.Count > 1)
             {
-                long before = Overwritten(values, asked, Math.Max(lossFloor[i], flushFloor[i]));
-                values.RemoveAll(v => v.Entry.Ended < before || (v.DeadSince < asked && v.Entry.Asked > flushFloor[i]));
+                ForgetOverwritten(values, asked, lossFloor[i], flushFloor[i]);
             }
         }
     }
@@ -250,6 +249,18 @@ internal sealed class Registers
         for (int i = 0; i < sectors.Length; i++)
         {
             sectors[i] = [new(new WriteEntry(values[i], Now, term) { Ended = Now, IsAcknowledged = true })];
+        }
+    }
+
+    private static void ForgetOverwritten(List<Value> values, long flushAsked, long lostAt, long failedAt)
+    {
+        long before = Overwritten(values, flushAsked, Math.Max(lostAt, failedAt));
+        for (int i = values.Count - 1; i >= 0; i--)
+        {
+            if (values[i].Entry.Ended < before || (values[i].DeadSince < flushAsked && values[i].Entry.Asked > failedAt))
+            {
+                values.RemoveAt(i);
+            }
         }
     }
 

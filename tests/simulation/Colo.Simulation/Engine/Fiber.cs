@@ -12,8 +12,8 @@ internal sealed class Fiber
     private static Fiber? current;
 
     private readonly SimProcess owner;
-    private readonly SemaphoreSlim mine = new(0);
-    private readonly SemaphoreSlim engines = new(0);
+    private readonly Turn mine = new();
+    private readonly Turn engines = new();
     private bool resumes;
 
     private Fiber(SimProcess owner) => this.owner = owner;

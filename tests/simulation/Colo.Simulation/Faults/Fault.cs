@@ -35,6 +35,9 @@ internal enum FaultKind
     RecordLost,
     RecordRestored,
 
+    /// <summary>An update of the record arrives seconds late, after the agent that sent it has restarted.</summary>
+    UpdateArrivesLate,
+
     /// <summary>The VM dies and its agent lives; the next VM boots at once.</summary>
     GuestKilled,
 
@@ -51,6 +54,9 @@ internal enum FaultKind
     /// <summary>Only the replica's disk does not answer. The pool's probe and its small files do.</summary>
     DiskHangsAlone,
     SectorsUnreadable,
+
+    /// <summary>A writeback fails on the primary and the pages are evicted, so reads return the older content.</summary>
+    WritebackFails,
 
     /// <summary>A whole file system, to a moment when the machine was off.</summary>
     DiskSetBack,

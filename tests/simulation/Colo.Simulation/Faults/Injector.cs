@@ -69,6 +69,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Verifies.Heal(machine);
         OpenAnew(machine);
         machine.Disk.Clear();
+        machine.OpenDisk?.CancelFailedWriteback();
+        world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
         Unhang(machine);
         machine.Buffers.IsFull = false;
@@ -115,7 +117,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             }
         }
 
-        foreach (Fault fault in waiting.Where(f => f.After == what && f.Nth == count).ToArray())
+        foreach (Fault fault in waiting.FindAll(f => f.Nth == count && f.After == what))
         {
             waiting.Remove(fault);
             world.Engine.After(fault.At, () => Inject(fault));
@@ -269,6 +271,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return KillGuest(world.Machine(served.Primary));
             case FaultKind.GuestKilledWhileCutOff when world.Arbiter.Record is { } serving:
                 return KillCutOffGuest(world.Machine(serving.Primary));
+            case FaultKind.UpdateArrivesLate when world.Arbiter.Record is { } updated:
+                return DelayUpdate(fault, world.Machine(updated.Primary));
+            case FaultKind.WritebackFails when world.Arbiter.Record is { } written:
+                return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.ReadsFail:
                 disk.ReadFails = fault.Chance;
                 return () => disk.ReadFails = 0;

@@ -12,9 +12,15 @@ internal static class Schedule
     /// <summary>Their consequences last, so they have a share of the seeds and not of the faults.</summary>
     private static readonly FaultKind[] Forced = [FaultKind.ForcedOverUnreachable, FaultKind.ForcedDuringResync, FaultKind.ForcedOverOldRecord];
 
-    private static readonly FaultKind[] Kinds =
-        [.. Enum.GetValues<FaultKind>().Except([.. Forced, FaultKind.VerifyAsked, FaultKind.SecondaryRots, FaultKind.GuestKilledWhileCutOff, FaultKind.PoolReturnsOverNewCopy, FaultKind.PoolRemounted,
-            FaultKind.DeleteArrivesLate, FaultKind.DiskHangsAlone])];
+    /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
+    private static readonly FaultKind[] Separate =
+    [
+        FaultKind.VerifyAsked, FaultKind.SecondaryRots, FaultKind.GuestKilledWhileCutOff, FaultKind.PoolReturnsOverNewCopy,
+        FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.DiskHangsAlone, FaultKind.UpdateArrivesLate,
+        FaultKind.WritebackFails,
+    ];
+
+    private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
 
     private static readonly string[] Moments =
     [
@@ -63,43 +69,25 @@ internal static class Schedule
         }
 
         AddVerifies(seed, length, faults);
-        dice = Dice.For(seed, "guests cut off");
-        if (dice.Chance(0.3))
-        {
-            faults.Add(new(faults.Max(f => f.Number) + 1, FaultKind.GuestKilledWhileCutOff, nodes[0], dice.Between(Quiet, length), TimeSpan.Zero, 1.0));
-        }
-
-        dice = Dice.For(seed, "old copies");
-        if (dice.Chance(0.2))
-        {
-            faults.Add(new(
-                faults.Max(f => f.Number) + 1, FaultKind.PoolReturnsOverNewCopy, nodes[0], dice.Between(Quiet, length * 0.7),
-                dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(25)), 1.0));
-        }
-
-        dice = Dice.For(seed, "remounts");
-        if (dice.Chance(0.3))
-        {
-            faults.Add(new(
-                faults.Max(f => f.Number) + 1, FaultKind.PoolRemounted, dice.Pick(nodes), dice.Between(Quiet, length),
-                dice.Between(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(5)), 1.0));
-        }
-
-        dice = Dice.For(seed, "silent disks");
-        if (dice.Chance(0.3))
-        {
-            faults.Add(new(
-                faults.Max(f => f.Number) + 1, FaultKind.DiskHangsAlone, dice.Pick(nodes), dice.Between(Quiet, length), dice.Between(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(30)), 1.0));
-        }
-
-        dice = Dice.For(seed, "late deletes");
-        if (nodes.Count > 2 && dice.Chance(0.3))
-        {
-            faults.Add(new(
-                faults.Max(f => f.Number) + 1, FaultKind.DeleteArrivesLate, nodes[0], dice.Between(Quiet, length * 0.3), dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(8)), 1.0));
-        }
-
+        Add("guests cut off", 0.3, FaultKind.GuestKilledWhileCutOff, length, (0, 0));
+        Add("old copies", 0.2, FaultKind.PoolReturnsOverNewCopy, length * 0.7, (4, 25));
+        Add("remounts", 0.3, FaultKind.PoolRemounted, length, (0.05, 5), onAnyNode: true);
+        Add("silent disks", 0.3, FaultKind.DiskHangsAlone, length, (2, 30), onAnyNode: true);
+        Add("late deletes", nodes.Count > 2 ? 0.3 : 0, FaultKind.DeleteArrivesLate, length * 0.3, (4, 8));
+        Add("late updates", 0.25, FaultKind.UpdateArrivesLate, length * 0.8, (2, 10));
+        Add("failed writebacks", 0.2, FaultKind.WritebackFails, length * 0.6, (1, 8));
         return faults;
+
+        void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
+        {
+            Dice own = Dice.For(seed, purpose);
+            if (own.Chance(chance))
+            {
+                faults.Add(new(
+                    faults.Max(f => f.Number) + 1, kind, onAnyNode ? own.Pick(nodes) : nodes[0], own.Between(Quiet, latest),
+                    own.Between(TimeSpan.FromSeconds(seconds.Min), TimeSpan.FromSeconds(seconds.Max)), 1.0));
+            }
+        }
     }
 
     /// <summary>Both copies are compared at random moments, sometimes just after one of them has rotted.</summary>

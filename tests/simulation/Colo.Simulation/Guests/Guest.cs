@@ -91,6 +91,15 @@ internal sealed class Guest
         }
     }
 
+    /// <summary>Reads the blocks that <see cref="WriteMuch"/> writes to.</summary>
+    public void ReadBack()
+    {
+        if (disk is { Device.State: NbdClientState.Connected } now)
+        {
+            world.Own(process, ReadAsync(now.Device, 0, 8 * FewBlocks, now.Term));
+        }
+    }
+
     /// <summary>Reads all of the disk, in the end.</summary>
     public async Task<bool> ReadAllAsync()
     {

@@ -12,6 +12,11 @@ internal static class Devices
         public override ValueTask<BlockStatus> FlushAsync() => new(BlockStatus.Ok);
     }
 
+    public sealed class NoFlushWhile(IBlockDevice inner, Func<bool> skips) : WrappedDevice(inner)
+    {
+        public override ValueTask<BlockStatus> FlushAsync() => skips() ? new(BlockStatus.Ok) : base.FlushAsync();
+    }
+
     public sealed class ErrorsSwallowed(IBlockDevice inner) : WrappedDevice(inner)
     {
         public override async ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)

@@ -31,6 +31,9 @@ internal class Mutant
     /// <summary>A pool that was unmounted under a replica may have lost what was not flushed.</summary>
     public bool SeesRemounts { get; init; } = true;
 
+    /// <summary>A replica distrusts its disk after any failed flush, not only after a flush of the guest.</summary>
+    public bool SeesFailedFlush { get; init; } = true;
+
     /// <summary>False: the state counts as written while the disk hangs.</summary>
     public bool WaitsForState { get; init; } = true;
 

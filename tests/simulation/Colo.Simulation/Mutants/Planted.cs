@@ -12,10 +12,10 @@ internal static class Planted
     {
         ["flush-skipped"] = () => new OnDisk((disk, _) => new Devices.NoFlush(disk)),
         ["forward-error-swallowed"] = () => new OnDisk((disk, role) => role == Role.Secondary ? new Devices.ErrorsSwallowed(disk) : disk),
-        ["acknowledged-before-the-arbiter"] = () => new OnUpdates((next, ask) =>
+        ["acknowledged-before-the-arbiter"] = () => new OnUpdates((expected, next, ask) =>
         {
             Task<RecordChange> asked = ask(next);
-            if (next.SecondaryState != Contracts.SecondaryState.Stale)
+            if (next.SecondaryState != SecondaryState.Stale)
             {
                 return asked;
             }
@@ -24,7 +24,7 @@ internal static class Planted
             _ = asked.ContinueWith(static late => _ = late.Exception, TaskScheduler.Default);
             return Task.FromResult(new RecordChange(true, next with { Revision = next.Revision + 1 }));
         }),
-        ["no-answer-is-yes"] = () => new OnUpdates(async (next, ask) =>
+        ["no-answer-is-yes"] = () => new OnUpdates(async (expected, next, ask) =>
         {
             try
             {
@@ -35,8 +35,13 @@ internal static class Planted
                 return new RecordChange(true, next);
             }
         }),
-        ["in-sync-too-early"] = () => new OnUpdates((next, ask) =>
-            ask(next.SecondaryState == Contracts.SecondaryState.Syncing ? next with { SecondaryState = Contracts.SecondaryState.InSync } : next)),
+        ["in-sync-too-early"] = () => new OnUpdates((expected, next, ask) =>
+            ask(next.SecondaryState == SecondaryState.Syncing ? next with { SecondaryState = SecondaryState.InSync } : next)),
+        ["late-update-not-fenced"] = () => new OnUpdates((expected, next, ask) =>
+            next with { Revision = expected.Revision } == expected ? Task.FromResult(new RecordChange(true, expected)) : ask(next)),
+        ["resync-skips-local-flush"] = () => new SkipsFlush(primary => primary.ResyncProgress is { State: ResyncState.Copying }),
+        ["verify-skips-local-flush"] = () => new SkipsFlush(primary => primary.VerifyProgress is { State: VerifyState.Running }),
+        ["failed-flush-not-seen"] = () => new Mutant { SeesFailedFlush = false },
         ["former-connection-not-cut"] = () => new Mutant { CutsFormerConnection = false },
         ["ended-guests-request-carried-out"] = () => new Mutant { EndsRequestsWithGuest = false },
         ["dead-guests-late-writes-taken"] = () => new Mutant { DoubtsGuests = false },
@@ -49,7 +54,7 @@ internal static class Planted
         ["older-copy-serves"] = () => new ContentIgnored(),
         ["empty-replica-allowed"] = () => new EmptyReplicaAllowed(),
         ["stale-promoted"] = () => new OnRecord(record =>
-            record.SecondaryState == Contracts.SecondaryState.Stale ? record with { SecondaryState = Contracts.SecondaryState.InSync } : record),
+            record.SecondaryState == SecondaryState.Stale ? record with { SecondaryState = SecondaryState.InSync } : record),
         ["old-term-forwards-taken"] = () => new OnTarget((target, parts) => new Devices.RefusalIgnored(target, parts)) { CutsFormerPrimary = false },
         ["applied-late"] = () => new OnTarget((target, parts) => new Devices.AppliedLate(target, parts)),
         ["fenced-goes-on"] = () => new OnGuest((replica, parts) => new Devices.RefusalIgnored(replica, parts)),
@@ -115,17 +120,23 @@ internal static class Planted
             call is PrepareRequest prepare ? new PrepareRequest(prepare) { Create = CreatePolicy.Unspecified } : call;
     }
 
+    private sealed class SkipsFlush(Func<PrimaryReplica, bool> skips) : Mutant
+    {
+        public override IBlockDevice Wrap(IBlockDevice disk, Role role, AgentParts parts) =>
+            new Devices.NoFlushWhile(disk, () => parts.Machine.Agent?.Volume.Primary is { } primary && skips(primary.Replica));
+    }
+
     private sealed class OnDisk(Func<IBlockDevice, Role, IBlockDevice> plant) : Mutant
     {
         public override IBlockDevice Wrap(IBlockDevice disk, Role role, AgentParts parts) => plant(disk, role);
     }
 
-    private sealed class OnUpdates(Func<Contracts.VolumeRecord, Func<Contracts.VolumeRecord, Task<RecordChange>>, Task<RecordChange>> plant) : Mutant
+    private sealed class OnUpdates(FaultyUpdate plant) : Mutant
     {
         public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) => new WrappedUpdates(record, plant);
     }
 
-    private sealed class OnRecord(Func<Contracts.VolumeRecord, Contracts.VolumeRecord> plant) : Mutant
+    private sealed class OnRecord(Func<VolumeRecord, VolumeRecord> plant) : Mutant
     {
         public override IVolumeRecordStore Wrap(IVolumeRecordStore record) => new WrappedRecords(record, plant);
     }

@@ -81,51 +81,53 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
     public ValueTask DiscardAsync(EpochOverlays pair) => inner.DiscardAsync(pair);
 }
 
+internal delegate Task<RecordChange> FaultyUpdate(VolumeRecord expected, VolumeRecord next, Func<VolumeRecord, Task<RecordChange>> send);
+
 /// <summary>The record as an agent changes it.</summary>
 internal sealed class WrappedUpdates(
-    IVolumeRecordStore inner, Func<Contracts.VolumeRecord, Func<Contracts.VolumeRecord, Task<RecordChange>>, Task<RecordChange>> update) : IVolumeRecordStore
+    IVolumeRecordStore inner, FaultyUpdate update) : IVolumeRecordStore
 {
     public string Location => inner.Location;
 
-    public Task<Contracts.VolumeRecord?> ReadAsync(CancellationToken token) => inner.ReadAsync(token);
+    public Task<VolumeRecord?> ReadAsync(CancellationToken token) => inner.ReadAsync(token);
 
-    public Task<RecordChange> TryCreateAsync(Contracts.VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
 
-    public Task<RecordChange> TryReplaceAsync(Contracts.VolumeRecord expected, Contracts.VolumeRecord next, CancellationToken token) =>
-        update(next, wanted => inner.TryReplaceAsync(expected, wanted, token));
+    public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
+        update(expected, next, wanted => inner.TryReplaceAsync(expected, wanted, token));
 
     public Task DeleteAsync(CancellationToken token) => inner.DeleteAsync(token);
 }
 
-internal sealed class WrappedRecords(IVolumeRecordStore inner, Func<Contracts.VolumeRecord, Contracts.VolumeRecord> seen) : IVolumeRecordStore
+internal sealed class WrappedRecords(IVolumeRecordStore inner, Func<VolumeRecord, VolumeRecord> seen) : IVolumeRecordStore
 {
     public string Location => inner.Location;
 
-    public async Task<Contracts.VolumeRecord?> ReadAsync(CancellationToken token) => await inner.ReadAsync(token) is { } record ? seen(record) : null;
+    public async Task<VolumeRecord?> ReadAsync(CancellationToken token) => await inner.ReadAsync(token) is { } record ? seen(record) : null;
 
-    public Task<RecordChange> TryCreateAsync(Contracts.VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
 
-    public Task<RecordChange> TryReplaceAsync(Contracts.VolumeRecord expected, Contracts.VolumeRecord next, CancellationToken token) =>
+    public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
         inner.TryReplaceAsync(expected, next, token);
 
     public Task DeleteAsync(CancellationToken token) => inner.DeleteAsync(token);
 }
 
 /// <summary>The record as a faulty reader sees it. What that reader changes is written to the real one.</summary>
-internal sealed class MisreadRecords(IVolumeRecordStore inner, Func<Contracts.VolumeRecord, Contracts.VolumeRecord> misread) : IVolumeRecordStore
+internal sealed class MisreadRecords(IVolumeRecordStore inner, Func<VolumeRecord, VolumeRecord> misread) : IVolumeRecordStore
 {
-    private Contracts.VolumeRecord? last;
+    private VolumeRecord? last;
 
     public string Location => inner.Location;
 
-    public async Task<Contracts.VolumeRecord?> ReadAsync(CancellationToken token) =>
+    public async Task<VolumeRecord?> ReadAsync(CancellationToken token) =>
         (last = await inner.ReadAsync(token)) is { } record ? misread(record) : null;
 
-    public Task<RecordChange> TryCreateAsync(Contracts.VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => inner.TryCreateAsync(first, token);
 
-    public async Task<RecordChange> TryReplaceAsync(Contracts.VolumeRecord expected, Contracts.VolumeRecord next, CancellationToken token)
+    public async Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
-        Contracts.VolumeRecord real = last is not null && misread(last) == expected ? last : expected;
+        VolumeRecord real = last is not null && misread(last) == expected ? last : expected;
         RecordChange change = await inner.TryReplaceAsync(real, next with { Initialized = next.Initialized || real.Initialized }, token);
         last = change.Current;
         return last is not null ? change with { Current = misread(last) } : change;
@@ -137,15 +139,15 @@ internal sealed class MisreadRecords(IVolumeRecordStore inner, Func<Contracts.Vo
 /// <summary>Each reader sees what it has read first, until it changes the record.</summary>
 internal sealed class FirstRead(IVolumeRecordStore inner) : IVolumeRecordStore
 {
-    private Contracts.VolumeRecord? first;
+    private VolumeRecord? first;
 
     public string Location => inner.Location;
 
-    public async Task<Contracts.VolumeRecord?> ReadAsync(CancellationToken token) => first ??= await inner.ReadAsync(token);
+    public async Task<VolumeRecord?> ReadAsync(CancellationToken token) => first ??= await inner.ReadAsync(token);
 
-    public Task<RecordChange> TryCreateAsync(Contracts.VolumeRecord record, CancellationToken token) => inner.TryCreateAsync(record, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord record, CancellationToken token) => inner.TryCreateAsync(record, token);
 
-    public async Task<RecordChange> TryReplaceAsync(Contracts.VolumeRecord expected, Contracts.VolumeRecord next, CancellationToken token)
+    public async Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         RecordChange change = await inner.TryReplaceAsync(expected, next, token);
         first = change.Current;

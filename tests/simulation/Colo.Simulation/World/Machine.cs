@@ -17,6 +17,9 @@ internal sealed class Machine(string node)
 
     public DiskFaults Disk { get; } = new();
 
+    /// <summary>The disk file that an agent opened last.</summary>
+    public SimDisk? OpenDisk { get; set; }
+
     public BufferMemory Buffers { get; } = new();
 
     public LineageFiles? Lineage { get; set; }

@@ -11,6 +11,7 @@ internal sealed class Medium
 
     private readonly byte[] durable;
     private readonly byte[] cache;
+    private readonly long[] lastWrite;
 
     /// <summary>Differ from the durable content and are not given up by a failed fsync.</summary>
     private readonly bool[] dirty;
@@ -26,6 +27,7 @@ internal sealed class Medium
         durable = new byte[lengthBytes];
         cache = new byte[lengthBytes];
         dirty = new bool[lengthBytes / SectorBytes];
+        lastWrite = new long[dirty.Length];
     }
 
     private Medium(Medium other)
@@ -33,6 +35,7 @@ internal sealed class Medium
         durable = (byte[])other.durable.Clone();
         cache = (byte[])other.durable.Clone();
         dirty = new bool[other.dirty.Length];
+        lastWrite = new long[dirty.Length];
         Generations = [.. other.Generations];
     }
 
@@ -42,6 +45,9 @@ internal sealed class Medium
     public long LengthBytes => cache.Length;
 
     public int Sectors => dirty.Length;
+
+    /// <summary>Number of sector writes so far.</summary>
+    public long Writes { get; private set; }
 
     public ReadOnlySpan<byte> Content => cache;
 
@@ -105,6 +111,7 @@ internal sealed class Medium
         for (int sector = (int)(offsetBytes / SectorBytes); sector <= last; sector++)
         {
             dirty[sector] = true;
+            lastWrite[sector] = ++Writes;
             unreadable.Remove(sector);
             if (rotten.Remove(sector, out byte[]? good))
             {
@@ -114,7 +121,19 @@ internal sealed class Medium
         }
     }
 
-    public int[] DirtySectors() => [.. Enumerable.Range(0, dirty.Length).Where(s => dirty[s])];
+    public int[] DirtySectors()
+    {
+        int[] sectors = new int[dirty.AsSpan().Count(true)];
+        for (int i = 0, at = -1; i < sectors.Length; i++)
+        {
+            sectors[i] = at = Array.IndexOf(dirty, true, at + 1);
+        }
+
+        return sectors;
+    }
+
+    /// <param name="writes">An earlier value of <see cref="Writes"/>.</param>
+    public bool IsWrittenSince(int sector, long writes) => lastWrite[sector] > writes;
 
     public void MakeDurable(IReadOnlyList<int> sectors)
     {

@@ -23,6 +23,9 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
 
     public TimeSpan Slowness { get; set; }
 
+    /// <summary>Returns the extra delay of an update, given its sender, the expected record and the next one.</summary>
+    public Func<string, VolumeRecord, VolumeRecord, TimeSpan>? DelayOfUpdate { get; set; }
+
     public TimeSpan WorkingTime() => TimeSpan.FromMicroseconds(200 + dice.Below(3000)) + Slowness;
 
     public bool LosesThisAnswer() => dice.Chance(LosesAnswers);
@@ -74,25 +77,26 @@ internal sealed class SimRecordStore(SimProcess process, string node, SimNetwork
     /// <summary>Told of each change that is asked for.</summary>
     public Action<VolumeRecord, VolumeRecord>? Asking { get; init; }
 
-    public Task<VolumeRecord?> ReadAsync(CancellationToken token) => AskAsync(() => arbiter.Stored, token);
+    public Task<VolumeRecord?> ReadAsync(CancellationToken token) => AskAsync(() => arbiter.Stored, TimeSpan.Zero, token);
 
-    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => AskAsync(() => arbiter.Create(first), token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => AskAsync(() => arbiter.Create(first), TimeSpan.Zero, token);
 
     public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
         Asking?.Invoke(expected, next);
-        return AskAsync(() => arbiter.Replace(expected, next, process.Name), token);
+        TimeSpan delay = process.IsDead ? TimeSpan.Zero : arbiter.DelayOfUpdate?.Invoke(node, expected, next) ?? TimeSpan.Zero;
+        return AskAsync(() => arbiter.Replace(expected, next, process.Name), delay, token);
     }
 
     public Task DeleteAsync(CancellationToken token) => throw new NotSupportedException();
 
-    private async Task<T> AskAsync<T>(Func<T> question, CancellationToken token)
+    private async Task<T> AskAsync<T>(Func<T> question, TimeSpan delay, CancellationToken token)
     {
         TaskCompletionSource<T> answer = new();
         Engine.Engine engine = process.Engine;
         if (!network.IsCut(node, SimArbiter.Node) && !process.IsDead)
         {
-            engine.After(network.Delay(node, SimArbiter.Node) + arbiter.WorkingTime(), () =>
+            engine.After(network.Delay(node, SimArbiter.Node) + arbiter.WorkingTime() + delay, () =>
             {
                 if (arbiter.IsDown)
                 {

@@ -52,6 +52,7 @@ internal sealed class SimDisk : IBlockDevice
     private readonly DiskFaults faults;
     private readonly Dice dice;
     private readonly List<(long Offset, byte[] Content)> underWay = [];
+    private FailedWriteback? failedWriteback;
 
     public SimDisk(SimProcess process, Medium medium, DiskFaults faults, Dice dice)
     {
@@ -68,6 +69,12 @@ internal sealed class SimDisk : IBlockDevice
 
     public DeviceCapabilities Capabilities { get; } = new(PreferredBlockBytes: 4096);
 
+    /// <summary>Fails the writeback of all dirty sectors. As in Linux, only the next flush reports the error.</summary>
+    /// <param name="isEvicted">While it returns true, a read of these sectors returns their older content.</param>
+    public void FailWriteback(Func<bool> isEvicted) => failedWriteback = new(medium.DirtySectors(), medium.Writes, isEvicted);
+
+    public void CancelFailedWriteback() => failedWriteback = null;
+
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
         BlockStatus refused = this.CheckRead(offsetBytes, destination.Length);
@@ -79,6 +86,7 @@ internal sealed class SimDisk : IBlockDevice
             }
 
             medium.Read(offsetBytes, destination.Span);
+            RevertEvicted(offsetBytes, destination.Span);
             return BlockStatus.Ok;
         });
     }
@@ -117,6 +125,23 @@ internal sealed class SimDisk : IBlockDevice
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
+    private void RevertEvicted(long offsetBytes, Span<byte> read)
+    {
+        if (failedWriteback is not { } failed || !failed.IsEvicted())
+        {
+            return;
+        }
+
+        foreach (int sector in failed.Sectors)
+        {
+            long at = ((long)sector * Medium.SectorBytes) - offsetBytes;
+            if (at >= 0 && at < read.Length && !medium.IsWrittenSince(sector, failed.Writes))
+            {
+                medium.StableSector(sector).CopyTo(read[(int)at..]);
+            }
+        }
+    }
+
     private ValueTask<BlockStatus> PutAsync(long offset, byte[] content, RequestFlags flags)
     {
         (long Offset, byte[] Content) write = (offset, content);
@@ -148,7 +173,7 @@ internal sealed class SimDisk : IBlockDevice
             return BlockStatus.IoError;
         }
 
-        if (dice.Chance(faults.FlushFails))
+        if (dice.Chance(faults.FlushFails) || failedWriteback is not null)
         {
             medium.GiveUp(sectors);
             HasFailedFlush = faults.HasFailedFlush = true;
@@ -205,4 +230,6 @@ internal sealed class SimDisk : IBlockDevice
             medium.Write(offset, content.AsSpan(0, Math.Min(content.Length, sectors * Medium.SectorBytes)));
         }
     }
+
+    private sealed record FailedWriteback(int[] Sectors, long Writes, Func<bool> IsEvicted);
 }

@@ -9,7 +9,10 @@ namespace Colo.Simulation.World;
 /// <summary>The grains of one buffer, in a machine's memory: they outlive the process, not the machine.</summary>
 internal sealed class OverlayFile
 {
-    public SortedDictionary<long, byte[]> Grains { get; } = [];
+    public Dictionary<long, byte[]> Grains { get; } = [];
+
+    /// <summary>Number of grains that take space.</summary>
+    public long DataGrains { get; set; }
 }
 
 /// <summary>What a machine keeps in memory for its epoch stores, and the record that says which pair counts.</summary>
@@ -112,7 +115,7 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
 
     public int GrainBytes => Grain;
 
-    public long AllocatedBytes => (64 << 10) + ((long)file.Grains.Values.Count(grain => grain != Zeroes) * Grain);
+    public long AllocatedBytes => (64 << 10) + (file.DataGrains * Grain);
 
     public long LengthBytes => lengthBytes;
 
@@ -156,6 +159,7 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
     public ValueTask<BlockStatus> MakeEmptyAsync()
     {
         file.Grains.Clear();
+        file.DataGrains = 0;
         return new(BlockStatus.Ok);
     }
 
@@ -193,6 +197,7 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
             int length = Math.Min(content.Length, Grain - within);
             if (isZero && length == Grain)
             {
+                file.DataGrains -= file.Grains.GetValueOrDefault(offset / Grain, Zeroes) == Zeroes ? 0 : 1;
                 file.Grains[offset / Grain] = Zeroes;
             }
             else
@@ -200,6 +205,7 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
                 if (!file.Grains.TryGetValue(offset / Grain, out byte[]? grain) || grain == Zeroes)
                 {
                     file.Grains[offset / Grain] = grain = new byte[Grain];
+                    file.DataGrains++;
                 }
 
                 content[..length].CopyTo(grain.AsSpan(within));
