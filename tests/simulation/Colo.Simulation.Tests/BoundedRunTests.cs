@@ -7,7 +7,7 @@ namespace Colo.Simulation.Tests;
 /// <summary>Runs a fixed range of seeds. `make simulate` runs more, and random ones.</summary>
 public sealed partial class BoundedRunTests(ITestOutputHelper output)
 {
-    /// <summary>Enough for every fault and every transition of <see cref="MustBeExercised"/>.</summary>
+    /// <summary>Enough forevery fault and every transition of <see cref="MustBeExercised"/>.</summary>
     private const int Seeds = 149;
 
     /// <summary>Entries that the coverage table must have.</summary>
@@ -15,9 +15,12 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [
         .. Enum.GetNames<Faults.FaultKind>().Select(kind => $"fault:{kind}"),
         "state:primary None->Running",
-        "state:secondary None->Running", "state:secondary Running->Done", "state:secondary Running->Failover", "state:secondary Failover->Done",
-        "serve:Confirming->Degraded", "serve:Confirming->Waiting", "serve:Confirming->Fenced", "serve:Waiting->Replicating", "serve:Waiting->Suspended",
-        "serve:Degraded->Replicating", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Suspended->Fenced", "serve:Fenced->Closed",
+        "state:secondary None->Running", "state:secondary Running->Done", "state:secondary Running->Failover",
+        "state:secondary Failover->Done",
+        "serve:Confirming->Degraded", "serve:Confirming->Waiting", "serve:Confirming->Fenced", "serve:Waiting->Replicating",
+        "serve:Waiting->Suspended",
+        "serve:Degraded->Replicating", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Suspended->Fenced",
+        "serve:Fenced->Closed",
         "situation:Unrecorded", "situation:SwitchingOver", "situation:PrimarySuspect", "situation:TakingOver", "situation:PrimaryLost",
         "situation:Promoting", "situation:PrimaryUnprepared", "situation:PrimaryWaiting", "situation:Rebuilding", "situation:SecondaryLost",
         "situation:SecondaryUnprepared", "situation:SecondaryStopped", "situation:Unattached", "situation:Syncing", "situation:LinkBroken",
@@ -26,10 +29,12 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Interrupted", "event:Opened Secondary to be filled anew",
         "event:Promoted LatestWrite",
         "event:Promoted LastCheckpoint", "check:view", "check:equal", "end:protected",
-        "check:5 acknowledged alone", "check:5 acknowledged by both", "check:6 cleared", "check:6 map ended", "check:9 equal when recorded",
+        "check:5 acknowledged while degraded", "check:5 acknowledged by both", "check:6 cleared", "check:6 map ended",
+        "check:9 equal when recorded",
         "check:2 a copy that misses writes is promoted", "check:15 verified", "check:15 verified and repaired",
         "check:10 full", "check:10 by the map", "check:10 as equal", "check:12 requests", "check:12 buffers",
-        "case:a third node", "case:both down, the stale one back first", "case:call repeated PrepareRequest", "case:failover during resync", "case:the map rots in use",
+        "case:a third node", "case:both down, the stale one back first", "case:call repeated PrepareRequest", "case:failover during resync",
+        "case:the map rots in use",
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
     ];
 

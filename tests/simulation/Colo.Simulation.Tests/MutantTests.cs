@@ -11,6 +11,28 @@ public sealed class MutantTests(ITestOutputHelper output)
     /// <summary>The seed that last found each bug. It is tried first to save time. If it misses, all seeds are tried.</summary>
     private static readonly Dictionary<string, int> LastFound = new(StringComparer.Ordinal)
     {
+        ["acknowledged-before-the-arbiter"] = 2,
+        ["adopted-holes-are-data"] = 13,
+        ["deleted-without-consent"] = 3,
+        ["empty-replica-allowed"] = 27,
+        ["failed-flush-not-seen"] = 29,
+        ["fenced-goes-on"] = 3,
+        ["former-connection-not-cut"] = 174,
+        ["forward-error-swallowed"] = 11,
+        ["hung-disk-not-noticed"] = 34,
+        ["lineage-term-unchecked"] = 3,
+        ["no-answer-is-yes"] = 9,
+        ["old-term-forwards-taken"] = 6,
+        ["older-copy-serves"] = 99,
+        ["peers-life-ignored"] = 4,
+        ["peers-map-ignored"] = 43,
+        ["remount-not-seen"] = 58,
+        ["revision-ignored"] = 8,
+        ["secondary-flush-skipped"] = 2,
+        ["stale-promoted"] = 2,
+        ["torn-map-trusted"] = 37,
+        ["unknown-taken-for-known"] = 29,
+        ["verify-skips-local-flush"] = 29,
     };
 
     private static readonly Lazy<Task<ToolResult>> Search = new(() => Simulator.RunAsync(

@@ -12,10 +12,10 @@ public sealed class WireTests
 
     public WireTests()
     {
-        wire = new("a>b", mostRequests: 2, what => violations.Add(what.Message));
-        wire.Says(isClient: false, new byte[18]);
-        wire.Says(isClient: true, new byte[4]);
-        wire.Says(isClient: true, Option(7, "disk"));
+        wire = new("a>b", maxRequests: 2, what => violations.Add(what.Message));
+        wire.Observe(isClient: false, new byte[18]);
+        wire.Observe(isClient: true, new byte[4]);
+        wire.Observe(isClient: true, Option(7, "disk"));
     }
 
     [Fact]
@@ -24,10 +24,10 @@ public sealed class WireTests
         byte[] asked = [.. Request(NbdCommand.Write, 1, 4096), .. new byte[4096], .. Request(NbdCommand.Read, 2, 512)];
         for (int at = 0; at < asked.Length; at += 100)
         {
-            wire.Says(isClient: true, asked.AsSpan(at, Math.Min(100, asked.Length - at)));
+            wire.Observe(isClient: true, asked.AsSpan(at, Math.Min(100, asked.Length - at)));
         }
 
-        wire.Says(isClient: false, [.. Simple(2), .. new byte[512], .. Simple(1)]);
+        wire.Observe(isClient: false, [.. Simple(2), .. new byte[512], .. Simple(1)]);
         violations.ShouldBeEmpty();
         (wire.Requests, wire.Replies).ShouldBe((2, 2));
     }
@@ -35,30 +35,31 @@ public sealed class WireTests
     [Fact]
     public void A_reply_without_its_request_is_found()
     {
-        wire.Says(isClient: true, Request(NbdCommand.Flush, 1, 0));
-        wire.Says(isClient: false, Simple(9));
+        wire.Observe(isClient: true, Request(NbdCommand.Flush, 1, 0));
+        wire.Observe(isClient: false, Simple(9));
         violations.ShouldHaveSingleItem().ShouldContain("reply 9 to no request");
     }
 
     [Fact]
     public void A_second_reply_is_found()
     {
-        wire.Says(isClient: true, Request(NbdCommand.Flush, 1, 0));
-        wire.Says(isClient: false, [.. Simple(1), .. Simple(1)]);
+        wire.Observe(isClient: true, Request(NbdCommand.Flush, 1, 0));
+        wire.Observe(isClient: false, [.. Simple(1), .. Simple(1)]);
         violations.ShouldHaveSingleItem().ShouldContain("reply 1 to no request");
     }
 
     [Fact]
     public void A_cookie_that_is_used_twice_at_a_time_is_found()
     {
-        wire.Says(isClient: true, [.. Request(NbdCommand.Flush, 1, 0), .. Request(NbdCommand.Flush, 1, 0)]);
+        wire.Observe(isClient: true, [.. Request(NbdCommand.Flush, 1, 0), .. Request(NbdCommand.Flush, 1, 0)]);
         violations.ShouldHaveSingleItem().ShouldContain("twice");
     }
 
     [Fact]
     public void More_requests_on_the_wire_than_allowed_are_found()
     {
-        wire.Says(isClient: true, [.. Request(NbdCommand.Flush, 1, 0), .. Request(NbdCommand.Flush, 2, 0), .. Request(NbdCommand.Flush, 3, 0)]);
+        wire.Observe(
+            isClient: true, [.. Request(NbdCommand.Flush, 1, 0), .. Request(NbdCommand.Flush, 2, 0), .. Request(NbdCommand.Flush, 3, 0)]);
         violations.ShouldHaveSingleItem().ShouldContain("2 are allowed");
     }
 

@@ -25,7 +25,7 @@ for (long seed = options.FirstSeed; seed < options.FirstSeed + options.Seeds; se
 {
     if (options.Limit is { } limit && watch.Elapsed > limit)
     {
-        Console.WriteLine($"{limit.TotalSeconds:F0} s are over: {options.FirstSeed + options.Seeds - seed} seeds were not run");
+        Console.WriteLine($"{limit.TotalSeconds:F0} s have passed: {options.FirstSeed + options.Seeds - seed} seeds were not run");
         break;
     }
 
@@ -36,8 +36,10 @@ for (long seed = options.FirstSeed; seed < options.FirstSeed + options.Seeds; se
     writes += result.Writes;
     if (options.ShowsEach)
     {
-        Console.WriteLine(FormattableString.Invariant(
-            $"seed {seed}: {result.Hash} {result.Steps} steps, {result.Simulated.TotalSeconds:F0} s, {result.Writes} writes, {result.Faults.Count} faults{(result.Failure is null ? "" : ", FAILED")}"));
+        Console.WriteLine(string.Create(
+            CultureInfo.InvariantCulture,
+            $"seed {seed}: {result.Hash} {result.Steps} steps, {result.Simulated.TotalSeconds:F0} s, {result.Writes} writes, "
+            + $"{result.Faults.Count} faults{(result.Failure is null ? "" : ", FAILED")}"));
     }
 
     if (result.Failure is null)
@@ -56,5 +58,6 @@ for (long seed = options.FirstSeed; seed < options.FirstSeed + options.Seeds; se
 Report.Coverage(coverage, options);
 Console.WriteLine(string.Create(
     CultureInfo.InvariantCulture,
-    $"{done} seeds from {options.FirstSeed}: {simulated.TotalHours:F2} simulated hours, {writes} guest writes, {watch.Elapsed.TotalSeconds:F0} s; {failed} failed"));
+    $"{done} seeds from {options.FirstSeed}: {simulated.TotalHours:F2} simulated hours, {writes} guest writes, "
+    + $"{watch.Elapsed.TotalSeconds:F0} s; {failed} failed"));
 return failed == 0 ? 0 : 1;

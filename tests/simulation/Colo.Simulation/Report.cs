@@ -3,12 +3,11 @@ using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation;
 
-/// <summary>What people get to read.</summary>
 internal static class Report
 {
     private const int LastLines = 60;
 
-    /// <summary>Prints the seed, makes its schedule as small as it still fails, and prints what is left.</summary>
+    /// <summary>Prints a failed seed with the smallest set of faults that still makes it fail.</summary>
     public static async Task FailureAsync(RunResult failed, SimulationOptions options)
     {
         Console.WriteLine($"seed {failed.Seed} FAILED: {failed.Failure}");
@@ -29,7 +28,8 @@ internal static class Report
             Console.WriteLine($"  {line}");
         }
 
-        Console.WriteLine($"  again: Colo.Simulation --seed {failed.Seed}{(without.Count > 0 ? " --without " + string.Join(',', without) : "")} --trace");
+        string skipped = without.Count > 0 ? " --without " + string.Join(',', without) : "";
+        Console.WriteLine($"  to repeat: Colo.Simulation --seed {failed.Seed}{skipped} --trace");
     }
 
     public static void Coverage(Checks.Coverage coverage, SimulationOptions options)
@@ -43,7 +43,7 @@ internal static class Report
         }
     }
 
-    /// <summary>Halves first, then one by one: what can be left out without the failure going away.</summary>
+    /// <summary>Removes faults while the run still fails, first in halves and finally one by one.</summary>
     private static async Task<(RunResult Smallest, List<int> Without)> MinimiseAsync(RunResult failed, SimulationOptions options)
     {
         RunResult smallest = failed;

@@ -10,19 +10,19 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation;
 
-/// <summary>What came of one seed.</summary>
-/// <param name="Failure">Null: every check held.</param>
-/// <param name="Hash">Of the whole trace.</param>
+/// <summary>The result of one seed.</summary>
+/// <param name="Failure">Null if every check passed.</param>
+/// <param name="Hash">Hash of the whole trace.</param>
 internal sealed record RunResult(
     long Seed, string? Failure, string Hash, long Steps, TimeSpan Simulated, long Writes, Coverage Coverage, IReadOnlyList<Fault> Faults,
     IReadOnlyCollection<string> LastLines);
 
-/// <summary>One seed from its beginning to its end: trouble for a while, then none, and then everything must be well within a bound.</summary>
+/// <summary>Runs one seed. Faults are injected for a while. After that the volume must recover within a time limit.</summary>
 internal sealed class Run
 {
-    private static readonly TimeSpan Trouble = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan FaultPeriod = TimeSpan.FromSeconds(60);
 
-    /// <summary>Liveness: from the last fault to Protected, with every retry, backoff and silence at its longest.</summary>
+    /// <summary>Time limit from the last fault to Protected. It allows for the longest retries and timeouts.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(180);
 
     private readonly SimWorld world;
@@ -32,7 +32,7 @@ internal sealed class Run
 
     public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
     {
-        IReadOnlyList<Fault> faults = [.. Schedule.Of(seed, Trouble).Where(f => !without.Contains(f.Number))];
+        IReadOnlyList<Fault> faults = [.. Schedule.Of(seed, FaultPeriod).Where(f => !without.Contains(f.Number))];
         using SimWorld world = new(seed, mutant, live);
         Run run = new(world, new(world, faults));
         string? failure = null;
@@ -48,9 +48,10 @@ internal sealed class Run
         }
 
         RunResult result = new(
-            seed, failure, world.Trace.Hash, world.Engine.Steps, world.Engine.Elapsed, world.Guests.Sum(g => g.Writes), world.Coverage, faults,
+            seed, failure, world.Trace.Hash, world.Engine.Steps, world.Engine.Elapsed, world.Guests.Sum(g => g.Writes), world.Coverage,
+            faults,
             [.. world.Trace.Last]);
-        await run.SweepAsync();
+        await run.CleanUpAsync();
         return result;
     }
 
@@ -65,20 +66,20 @@ internal sealed class Run
 
     private async Task WatchAsync(SimProcess watcher)
     {
-        await watcher.Time.DelayAsync(Trouble);
-        world.Trace.Say("no more faults");
+        await watcher.Time.DelayAsync(FaultPeriod);
+        world.Trace.Log("no more faults");
         injector.End();
 
-        // Until then a primary may not know that its secondary's machine has just been restarted.
+        // A primary may need this long to notice that its secondary's machine has restarted.
         await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
         TimeSpan limit = world.Engine.Elapsed + Recovery;
         Person person = new(world);
-        while (!IsWell())
+        while (!IsProtected())
         {
             await watcher.Time.DelayAsync(TimeSpan.FromMilliseconds(250));
             if (person.MustDecide())
             {
-                // Refused for good, as promised.
+                // The product has rejected the only copy as damaged, which is a correct result.
                 world.Coverage.Count("end:refused");
                 world.End();
                 return;
@@ -88,7 +89,10 @@ internal sealed class Run
 
             if (world.Engine.Elapsed > limit)
             {
-                world.Violated(new("liveness", $"{Recovery.TotalSeconds} s after the last fault the volume is {world.Operator!.Situation}: {world.Arbiter.Record}"));
+                world.Violated(new(
+                    "liveness",
+                    $"{Recovery.TotalSeconds} s after the last fault the volume is {world.Operator!.Situation}: "
+                    + $"{world.Arbiter.Record}"));
                 return;
             }
         }
@@ -96,10 +100,10 @@ internal sealed class Run
         await QuiesceAsync(watcher);
     }
 
-    private bool IsWell() =>
+    private bool IsProtected() =>
         world.Operator!.Situation == VolumeSituation.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync };
 
-    /// <summary>The guests rest: both copies are equal, and every sector is what it must be.</summary>
+    /// <summary>Pauses the guests, then checks every sector and compares both copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)
     {
         TimeSpan limit = world.Engine.Elapsed + Recovery;
@@ -109,19 +113,20 @@ internal sealed class Run
         }
 
         Guest serving = world.Guests.Single(g => g.Node == world.Arbiter.Record!.Primary);
-        while (!IsWell() || !serving.IsIdle || world.Verifies.IsRunning(world.Machine(serving.Node)) || !await serving.ReadAllAsync())
+        while (!IsProtected() || !serving.IsIdle || world.Verifies.IsRunning(world.Machine(serving.Node)) || !await serving.ReadAllAsync())
         {
             await watcher.Time.DelayAsync(TimeSpan.FromMilliseconds(250));
             serving = world.Guests.Single(g => g.Node == world.Arbiter.Record!.Primary);
             if (world.Engine.Elapsed > limit)
             {
-                world.Violated(new("liveness", $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs for ever"));
+                world.Violated(
+                    new("liveness", $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs forever"));
                 return;
             }
         }
 
         world.Coverage.Count("end:protected");
-        if (IsWell() && !world.Coverage.Counts.ContainsKey("error:1 PrimaryDisk"))
+        if (IsProtected() && !world.Coverage.Counts.ContainsKey("error:1 PrimaryDisk"))
         {
             int[] one = Content.ValuesOf(world.Machine(world.Arbiter.Record!.Primary).Medium!.Content);
             int[] other = Content.ValuesOf(world.Machine(world.Arbiter.Record.Secondary).Medium!.Content);
@@ -138,7 +143,7 @@ internal sealed class Run
         world.End();
     }
 
-    /// <summary>The secondary VM reads now and then.</summary>
+    /// <summary>Runs the periodic checks, including reads of the secondary VM.</summary>
     private async Task LookAsync(SimProcess watcher)
     {
         Dice dice = world.NewDice("view");
@@ -146,8 +151,8 @@ internal sealed class Run
         {
             await watcher.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(50), TimeSpan.FromMilliseconds(900)));
             Machine machine = dice.Pick(world.Machines);
-            Bounds.Look(world, machine);
-            world.Verifies.Look(machine);
+            Bounds.Check(world, machine);
+            world.Verifies.Check(machine);
             int first = dice.Below(world.Registers.Count - 64);
             if (machine.IsRunning && !machine.Process!.IsPaused && machine.Agent!.Volume.Secondary is { } secondary)
             {
@@ -156,8 +161,8 @@ internal sealed class Run
         }
     }
 
-    /// <summary>Ends the threads of the world that is over, so that the next one finds the pool empty.</summary>
-    private async Task SweepAsync()
+    /// <summary>Ends all threads, so that the next run starts with an empty thread pool.</summary>
+    private async Task CleanUpAsync()
     {
         world.KillAll();
         await world.Engine.DrainAsync();

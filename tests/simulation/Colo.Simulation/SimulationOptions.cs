@@ -2,11 +2,10 @@ using System.Globalization;
 
 namespace Colo.Simulation;
 
-/// <summary>The words of the command line.</summary>
 internal sealed record SimulationOptions
 {
     private const string Usage = """
-        Colo.Simulation [--first SEED] [--seeds N] [--seconds S] [--mutant NAME] [--stop] [--each] [--coverage]
+        Colo.Simulation [--first SEED] [--seeds N] [--seconds S] [--mutant NAME] [--stop] [--each] [--coverage] [--no-minimise]
         Colo.Simulation --seed SEED [--without 3,5] [--trace] [--mutant NAME]
         Colo.Simulation --find NAME[=SEED],... [--first SEED] [--seeds N]
         """;
@@ -15,7 +14,7 @@ internal sealed record SimulationOptions
 
     public long Seeds { get; private set; } = 100;
 
-    /// <summary>No further seed is begun after it.</summary>
+    /// <summary>No seed is started after this time.</summary>
     public TimeSpan? Limit { get; private set; }
 
     public string? Mutant { get; private set; }
@@ -23,7 +22,7 @@ internal sealed record SimulationOptions
     /// <summary>Planted bugs to search for, each with the seed to try first.</summary>
     public IReadOnlyList<(string Name, long Seed)> Find { get; private set; } = [];
 
-    /// <summary>Numbers of the schedule's faults that are left out.</summary>
+    /// <summary>Numbers of the faults to leave out.</summary>
     public IReadOnlyList<int> Without { get; private set; } = [];
 
     public bool ShowsTrace { get; private set; }
@@ -43,7 +42,7 @@ internal sealed record SimulationOptions
         {
             for (int i = 0; i < words.Length; i++)
             {
-                string Next() => i + 1 < words.Length ? words[++i] : throw new FormatException($"{words[i]} wants a value");
+                string Next() => i + 1 < words.Length ? words[++i] : throw new FormatException($"{words[i]} needs a value");
                 switch (words[i])
                 {
                     case "--seed":
@@ -80,11 +79,11 @@ internal sealed record SimulationOptions
                     case "--stop":
                         options.StopsAtFirst = true;
                         break;
-                    case "--as-it-is":
+                    case "--no-minimise":
                         options.Minimises = false;
                         break;
                     default:
-                        throw new FormatException($"what is {words[i]}?");
+                        throw new FormatException($"unknown option {words[i]}");
                 }
             }
 
@@ -107,5 +106,5 @@ internal sealed record SimulationOptions
 
     private static long Number(string word) => long.TryParse(word, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
         ? number
-        : throw new FormatException($"{word} is no number");
+        : throw new FormatException($"{word} is not a number");
 }

@@ -14,8 +14,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>What the agent's own replica code gets from a simulated node. Devices and stores are made here and nowhere else: the one place where a
-/// <see cref="Mutant"/> wraps them.</summary>
+/// <summary>
+/// The environment of a replica on a simulated node. A <see cref="Mutant"/> wraps the devices and stores that it provides.
+/// </summary>
 internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld World) : IReplicaEnvironment
 {
     public const string GuestPort = "guest";
@@ -47,9 +48,10 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
     public ILoggerFactory Logs { get; } = new TraceLogs(Process, World.Trace, World.Coverage);
 
-    /// <summary>The agent's own exports. No peer has a certificate here.</summary>
+    /// <summary>The agent's real exports, without certificates.</summary>
     public ReplicationExports Exports { get; } =
-        new(new PeerNames(new AgentOptions(), TimeProvider.System, NullLogger<PeerNames>.Instance), TimeProvider.System, NullLogger<ReplicationExports>.Instance);
+        new(new PeerNames(new AgentOptions(), TimeProvider.System, NullLogger<PeerNames>.Instance), TimeProvider.System,
+            NullLogger<ReplicationExports>.Instance);
 
     public IReplicationExports Replication => new SimExports(this);
 
@@ -57,33 +59,41 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
     public IReplicaFiles FilesOf(string pool, string uid) => new SimFiles(this);
 
-    public IVolumeRecordStore RecordsOf(ReplicaSpec spec) => Mutant.WrapOfAgent(new SimRecordStore(Process, Node, Network, World.Arbiter) { Asking = CheckOwnDisk });
+    public IVolumeRecordStore RecordsOf(ReplicaSpec spec) =>
+        Mutant.WrapOfAgent(new SimRecordStore(Process, Node, Network, World.Arbiter) { BeforeUpdate = CheckOwnDisk });
 
     public Task<ISecondaryConnection> ConnectAsync(PeerSpec peer, string uid, long term, CancellationToken token) =>
         SimConnection.ConnectAsync(this, peer, uid, term, token);
 
-    /// <summary>A primary's disk at a simulated port. What the secondary VM sees is looked at without a server.</summary>
+    /// <summary>Serves a primary's disk on a simulated port. The checks read the secondary VM's disk directly.</summary>
     public Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk)
     {
         if (disk is not PrimaryReplica replica)
         {
             NbdExport export = new(spec.Uid, disk);
-            return Task.FromResult<IGuestExport>(new GuestExport(export, new NbdServer(SimAgent.ServerOptions(this), new NbdExportTable(export), time: Time), Time));
+            return Task.FromResult<IGuestExport>(
+                new GuestExport(export, new NbdServer(SimAgent.ServerOptions(this), new NbdExportTable(export), time: Time), Time));
         }
 
         (NbdExport served, NbdServer server) = Export();
-        Network.Listen(Process, Node, GuestPort, stream => _ = (Mutant.EndsRequestsWithGuest ? server : Export().Server).Serve(stream, new NbdPeer("guest")));
+        Network.Listen(
+            Process, Node, GuestPort,
+            stream => _ = (Mutant.EndsRequestsWithGuest ? server : Export().Server).Serve(stream, new NbdPeer("guest")));
         return Task.FromResult<IGuestExport>(new GuestExport(served, server, Time, () => Network.Close(Process, Node, GuestPort)));
 
         (NbdExport Export, NbdServer Server) Export()
         {
-            // With an access that nobody shares, a connection is never doubted.
-            NbdExport export = new(spec.Uid, new GuestDisk(replica, Wrap, Mutant.EndsRequestsWithGuest)) { Access = Mutant.DoubtsGuests ? null : new(), TakesOver = false };
+            // With its own Access, the server never checks whether a former connection is still alive.
+            NbdExport export = new(spec.Uid, new GuestDisk(replica, Wrap, Mutant.EndsRequestsWithGuest))
+            {
+                Access = Mutant.ProbesFormerGuests ? null : new(),
+                TakesOver = false,
+            };
             return (export, new NbdServer(SimAgent.ServerOptions(this), new NbdExportTable(export), time: Time));
         }
 
         IBlockDevice Wrap(IBlockDevice device) =>
-            new Bounds.Counted(Mutant.WrapGuest(new AloneChecks.Watched(device, replica, this), this), this, "primary");
+            new Bounds.Counted(Mutant.WrapGuest(new AcknowledgementChecks.Watched(device, replica, this), this), this, "primary");
     }
 
     public string GuestTcpUri(string uid) => "";
@@ -97,15 +107,17 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         return drawn;
     }
 
-    public IReplicationObserver Observe(Role role, ReplicaObserver observer) => new SimNews(this, role, observer);
+    public IReplicationObserver Observe(Role role, ReplicaObserver observer) => new SimObserver(this, role, observer);
 
-    public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) => World.Lives.PromotedAsync(Machine, spec, served);
+    public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) => World.Promotions.PromotedAsync(Machine, spec, served);
 
     private void CheckOwnDisk(VolumeRecord expected, VolumeRecord next)
     {
         // A disk that has not answered for less than a second may only be slow.
-        bool isSilent = Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
-        if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState == SecondaryState.Stale && (isSilent || Machine.Disk is { Hangs: true, IsProbeWell: false }))
+        bool isSilent =
+            Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
+        if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState == SecondaryState.Stale
+            && (isSilent || Machine.Disk is { Hangs: true, ProbeResponds: false }))
         {
             World.Violated(new("8 the only copy that can serve stays InSync", $"{Node}'s disk hangs, and it records {next}"));
         }

@@ -4,10 +4,10 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>The agent's replication exports. A handshake waits for its answer on a thread of its own: here on the connection's fiber.</summary>
-/// <param name="inner">Of the agent.</param>
-/// <param name="showsLineage">False: as an agent of a version that had none.</param>
-/// <param name="cutsFormer">False: a bug that leaves a primary's former connection open.</param>
+/// <summary>Wraps the agent's replication exports, so that a handshake waits on the connection's fiber.</summary>
+/// <param name="inner">The agent's exports.</param>
+/// <param name="showsLineage">False simulates an older agent without lineage.</param>
+/// <param name="cutsFormer">False plants a bug that leaves a primary's former connection open.</param>
 internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, bool cutsFormer) : INbdExportProvider
 {
     public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) => new([]);
@@ -35,7 +35,7 @@ internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, 
 
     private static T Await<T>(Task<T> task)
     {
-        Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("an export is looked for by the pool's thread");
+        Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("an export is looked up on the pool's thread");
         if (!task.IsCompleted)
         {
             task.GetAwaiter().UnsafeOnCompleted(fiber.ResumeSoon);

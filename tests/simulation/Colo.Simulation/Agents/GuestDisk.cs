@@ -4,8 +4,9 @@ using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>The primary's disk as its NBD server gets it. What is wrapped around the replica is wrapped around each connection's device too.</summary>
-internal sealed class GuestDisk(PrimaryReplica replica, Func<IBlockDevice, IBlockDevice> wrap, bool endsRequests) : WrappedDevice(wrap(replica)), IMultiClientDevice
+/// <summary>The primary's disk for the NBD server. The device of each connection gets the same wrappers as the replica.</summary>
+internal sealed class GuestDisk(PrimaryReplica replica, Func<IBlockDevice, IBlockDevice> wrap, bool endsRequests)
+    : WrappedDevice(wrap(replica)), IMultiClientDevice
 {
     public IClientDevice OpenClient()
     {

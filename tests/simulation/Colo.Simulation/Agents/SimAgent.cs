@@ -11,7 +11,7 @@ using Grpc.Core;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>One life of an agent: its process, its listener, its volume. Killed, never disposed, except by a restart in order.</summary>
+/// <summary>One agent process with its listener and its replica.</summary>
 internal sealed class SimAgent
 {
     public const string ReplicationPort = "replication";
@@ -32,7 +32,8 @@ internal sealed class SimAgent
         this.parts = parts;
         Volume = new(parts, SimWorld.Uid, Pool);
         server = new NbdServer(
-            ServerOptions(parts), new FiberExports(parts.Exports, parts.Profile.KeepsLineage, parts.Mutant.CutsFormerConnection), time: parts.Process.Time);
+            ServerOptions(parts), new FiberExports(parts.Exports, parts.Profile.KeepsLineage, parts.Mutant.CutsFormerConnection),
+            time: parts.Process.Time);
         parts.Network.Listen(parts.Process, parts.Node, ReplicationPort, stream => _ = server.Serve(stream, new NbdPeer(stream.PeerNode)));
     }
 
@@ -54,8 +55,8 @@ internal sealed class SimAgent
     public static NbdServerOptions ServerOptions(AgentParts parts) =>
         new() { Threads = parts.Process.Threads, ReceiveBufferBytes = 64 << 10, MaxRequestsInFlight = parts.Profile.ServerRequests };
 
-    /// <summary>As a restart or an upgrade ends it.</summary>
-    public async Task EndInOrderAsync()
+    /// <summary>Shuts down gracefully, as for a restart or an upgrade.</summary>
+    public async Task ShutDownAsync()
     {
         IsStopping = true;
         await Volume.CloseAsync("shutdown", parts.Limits.DrainTimeout);
@@ -78,8 +79,8 @@ internal sealed class SimAgent
         reply.Node.Pools.Add(new PoolStatus
         {
             Name = Pool,
-            Healthy = !parts.Machine.Disk.Hangs || parts.Machine.Disk.IsProbeWell,
-            Message = parts.Machine.Disk.Hangs ? "the probe does not come back" : "",
+            Healthy = !parts.Machine.Disk.Hangs || parts.Machine.Disk.ProbeResponds,
+            Message = parts.Machine.Disk.Hangs ? "the probe hangs" : "",
             FreeBytes = 1L << 40,
         });
         if (Volume.HasReplica)
@@ -90,7 +91,7 @@ internal sealed class SimAgent
         return reply;
     }
 
-    /// <summary>One call, as the agent's gRPC service makes it.</summary>
+    /// <summary>Handles a call as the agent's gRPC service does.</summary>
     public async Task<object> HandleAsync(object request, CancellationToken token)
     {
         try
@@ -195,7 +196,7 @@ internal sealed class SimAgent
         }
     }
 
-    /// <summary>As the agent's catalog: a replica that was released or deleted is none until it is prepared again.</summary>
+    /// <summary>Forgets a released or deleted replica, as the agent's catalog does.</summary>
     private void ForgetIfEmpty()
     {
         if (!Volume.HasReplica && !parts.Process.IsDead)

@@ -8,17 +8,20 @@ using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>The agent's connection to a secondary over a simulated network, with what watches and damages it in between.</summary>
+/// <summary>The connection to a secondary, wrapped by the checks and the planted bug.</summary>
 internal sealed class SimConnection(IReplicationLink outer, NbdReplicationLink inner) : WrappedLink(outer), ISecondaryConnection
 {
     public string PeerGeneration => inner.PeerGeneration;
 
     public IReadOnlyList<long> Latencies => inner.Latencies;
 
-    public static async Task<ISecondaryConnection> ConnectAsync(AgentParts parts, PeerSpec peer, string uid, long term, CancellationToken token)
+    public static async Task<ISecondaryConnection> ConnectAsync(
+        AgentParts parts, PeerSpec peer, string uid, long term, CancellationToken token)
     {
-        NbdReplicationLink connected = await NbdReplicationLink.ConnectAsync(peer, uid, term, export => OptionsOf(parts, peer, export), qmp: null, token);
-        IReplicationLink carried = connected.CarriesCheckpoints ? connected : new CallingLink(connected, () => CheckpointByCallAsync(parts, peer, uid, term));
+        NbdReplicationLink connected =
+            await NbdReplicationLink.ConnectAsync(peer, uid, term, export => OptionsOf(parts, peer, export), qmp: null, token);
+        IReplicationLink carried =
+            connected.CarriesCheckpoints ? connected : new CallingLink(connected, () => CheckpointByCallAsync(parts, peer, uid, term));
         return new SimConnection(parts.Mutant.Wrap(new WatchedLink(carried, parts), parts), connected);
     }
 
@@ -33,7 +36,6 @@ internal sealed class SimConnection(IReplicationLink outer, NbdReplicationLink i
         Threads = parts.Process.Threads,
     };
 
-    /// <summary>What a manager does for a pair that cannot carry checkpoints on its connection.</summary>
     private static async ValueTask<BlockStatus> CheckpointByCallAsync(AgentParts parts, PeerSpec peer, string uid, long term)
     {
         try
@@ -48,7 +50,7 @@ internal sealed class SimConnection(IReplicationLink outer, NbdReplicationLink i
         }
     }
 
-    /// <summary>To a peer that knows no checkpoint on the connection: it is drained first, and then asked by a call.</summary>
+    /// <summary>Requests checkpoints over gRPC, for a peer without the checkpoint extension.</summary>
     private sealed class CallingLink(IReplicationLink link, Func<ValueTask<BlockStatus>> checkpoint) : WrappedLink(link)
     {
         public override ValueTask<BlockStatus> CheckpointAsync(long epoch) => checkpoint();

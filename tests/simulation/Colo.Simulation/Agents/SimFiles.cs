@@ -41,7 +41,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     {
         SimDisk disk = new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine))
         {
-            // The agent may flush when no guest asks for it. That such a disk may lose data with its power is a documented limit.
+            // The agent also flushes on its own. It is a documented limit that a power loss after a failed flush may lose data.
             FlushFailed = spec.Role == Role.Primary ? parts.World.Registers.FlushFailed : null,
         };
         Machine.OpenDisk = disk;
@@ -55,7 +55,9 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         if (metadata.Current.DiskIdentity != Machine.DiskIdentity)
         {
             throw new VolumeFaultException(
-                VolumeFaultKind.Damaged, $"the disk is another file ({Machine.DiskIdentity}) than this replica's ({metadata.Current.DiskIdentity}): it was replaced or restored");
+                VolumeFaultKind.Damaged,
+                $"the disk is another file ({Machine.DiskIdentity}) than this replica's ({metadata.Current.DiskIdentity}): it "
+                + "was replaced or restored");
         }
 
         return Task.CompletedTask;
@@ -67,12 +69,15 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     public StoredReplica Closed(StoredReplica state) => state with { Clean = true };
 
     public IBufferStore Buffers(ReplicaSpec spec) =>
-        parts.Mutant.Wrap(new SimEpochStore(parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife, parts.Profile.DiskBytes, parts.World.DiskDice(Machine)), parts);
+        parts.Mutant.Wrap(
+            new SimEpochStore(
+                parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife,
+                parts.Profile.DiskBytes, parts.World.DiskDice(Machine)), parts);
 
     public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>
         Task.FromResult<IReplicaLineageFiles>(new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts)));
 
-    /// <summary>What is set aside is kept for a person. Nothing here uses it again.</summary>
+    /// <summary>The simulation never uses these files again, so it drops them.</summary>
     public string SetAside()
     {
         Forget();
@@ -113,7 +118,9 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         public int DamagedSectors => 0;
 
         public async Task<string?> FindOldCopyAsync(long knownWrites) =>
-            (await ReadAsync()).Writes is var writes && writes < knownWrites ? $"the lineage is at write {writes}, and had been at {knownWrites}" : null;
+            (await ReadAsync()).Writes is var writes && writes < knownWrites
+                ? $"the lineage is at write {writes}, and had been at {knownWrites}"
+                : null;
 
         public Task FlushRollbackGuardAsync() => Task.CompletedTask;
 
@@ -121,7 +128,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
     }
 }
 
-/// <summary>Written as one, durable when a write has ended.</summary>
+/// <summary>Writes are atomic and durable.</summary>
 internal sealed class SimStateFile(SimProcess process, Machine machine, bool waitsForDisk) : IReplicaStateFile
 {
     public Task<StoredReplica?> ReadAsync() => machine.IsStateRotten
@@ -137,7 +144,7 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, bool wai
             throw new ProcessKilledException();
         }
 
-        if (machine.Disk is { Hangs: true, IsProbeWell: false } && waitsForDisk)
+        if (machine.Disk is { Hangs: true, ProbeResponds: false } && waitsForDisk)
         {
             TaskCompletionSource goesOn = new();
             machine.Disk.Hang(() => process.Do(goesOn.SetResult), process.Engine.Elapsed);

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>The agent's log lines go into the trace; each kind of event is counted for the coverage, with what tells its cases apart.</summary>
+/// <summary>Writes the agent's log to the trace, and counts each event with its enum arguments for the coverage.</summary>
 internal sealed class TraceLogs(SimProcess process, Trace trace, Coverage coverage) : ILoggerFactory, ILogger
 {
     public ILogger CreateLogger(string categoryName) => this;
@@ -16,14 +16,15 @@ internal sealed class TraceLogs(SimProcess process, Trace trace, Coverage covera
 
     public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information && !process.IsDead;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    public void Log<TState>(
+        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
         if (!IsEnabled(logLevel))
         {
             return;
         }
 
-        trace.Say($"{process.Name}: {formatter(state, exception)}");
+        trace.Log($"{process.Name}: {formatter(state, exception)}");
         string cases = state is IReadOnlyList<KeyValuePair<string, object?>> values
             ? string.Concat(values.Where(v => v.Key == "How" || v.Value is Enum).Select(v => $" {v.Value}"))
             : "";

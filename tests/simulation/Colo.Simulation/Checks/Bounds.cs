@@ -6,41 +6,46 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>What has a bound stays within it, whatever is asked: requests with a device, buffers, the activity log, the history. Invariant 12.</summary>
+/// <summary>Invariant 12: requests in flight, buffers, the activity log and the history stay within their limits.</summary>
 internal static class Bounds
 {
     private const string Promise = "12 memory is bounded";
 
-    /// <summary>Asked at random moments.</summary>
-    public static void Look(SimWorld world, Machine machine)
+    /// <summary>Called at random times.</summary>
+    public static void Check(SimWorld world, Machine machine)
     {
         if (machine.Lineage is { } files
             && (files.Activity.Count > ActivityLog.Capacity || files.Record.History.Count > LineageRecord.MaxHistory))
         {
-            world.Violated(new(Promise, $"{machine.Node}: {files.Activity.Count} hot extents, {files.Record.History.Count} former generations"));
+            world.Violated(
+                new(Promise, $"{machine.Node}: {files.Activity.Count} hot extents, {files.Record.History.Count} former generations"));
         }
 
         if (machine.Agent?.Volume.Secondary?.Replica is { } secondary)
         {
-            // Measured before each copy: passed by what is in flight at that moment, not by more.
-            long most = world.Profile.BufferBytes + (world.Profile.ServerRequests * (long)Math.Max(world.Profile.ResyncChunkBytes, 64 << 10)) + (128 << 10);
+            // The limit is tested before each copy, so the requests in flight may exceed it.
+            long most = world.Profile.BufferBytes
+                + (world.Profile.ServerRequests * (long)Math.Max(world.Profile.ResyncChunkBytes, 64 << 10)) + (128 << 10);
             if (secondary.BufferedBytes > most)
             {
                 world.Violated(new(Promise, $"{machine.Node} buffers {secondary.BufferedBytes} bytes of {world.Profile.BufferBytes}"));
             }
 
-            world.Coverage.Count(secondary.BufferedBytes > world.Profile.BufferBytes * 3 / 4 ? "check:12 buffers nearly full" : "check:12 buffers");
+            world.Coverage.Count(
+                secondary.BufferedBytes > world.Profile.BufferBytes * 3 / 4 ? "check:12 buffers nearly full" : "check:12 buffers");
         }
     }
 
-    /// <summary>A device behind an NBD server: no more requests at a time than the server may bring it.</summary>
+    /// <summary>Checks the number of concurrent requests that an NBD server passes to a device.</summary>
     public sealed class Counted(IBlockDevice inner, AgentParts parts, string what) : WrappedDevice(inner)
     {
-        private int underWay;
+        private int inFlight;
 
-        public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => CountAsync(Enter(), base.ReadAsync(offsetBytes, destination));
+        public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+            CountAsync(Enter(), base.ReadAsync(offsetBytes, destination));
 
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             CountAsync(Enter(), base.WriteAsync(offsetBytes, source, flags));
 
         public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
@@ -51,22 +56,22 @@ internal static class Bounds
         private bool Enter()
         {
             int most = parts.Profile.ServerRequests * NbdConnections;
-            if (++underWay > most)
+            if (++inFlight > most)
             {
-                parts.World.Violated(new(Promise, $"{parts.Node}: {underWay} requests with the {what}, {most} are allowed"));
+                parts.World.Violated(new(Promise, $"{parts.Node}: {inFlight} requests with the {what}, {most} are allowed"));
             }
 
-            parts.Coverage.Count(underWay == parts.Profile.ServerRequests ? "check:12 as many requests as allowed" : "check:12 requests");
+            parts.Coverage.Count(inFlight == parts.Profile.ServerRequests ? "check:12 as many requests as allowed" : "check:12 requests");
             return true;
         }
 
-        /// <summary>A half-open one may still have its requests when its successor comes.</summary>
+        /// <summary>A half-open connection may still have requests when the next one opens.</summary>
         private const int NbdConnections = 2;
 
         private async ValueTask<BlockStatus> CountAsync(bool entered, ValueTask<BlockStatus> asked)
         {
             BlockStatus status = await asked;
-            underWay -= entered ? 1 : 0;
+            inFlight -= entered ? 1 : 0;
             return status;
         }
     }

@@ -6,8 +6,8 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Checks;
 
 /// <summary>
-/// What each checkpoint was: the secondary's disk when it swapped its buffers. It must hold every write that was acknowledged before the
-/// checkpoint was asked for (invariant 4), and it is what the view shows and a failover to it gives, to the byte (invariants 3 and 7).
+/// Remembers the secondary's disk at each checkpoint. It must hold every write that was acknowledged before the request (invariant 4). The
+/// secondary VM and a failover to the checkpoint must see exactly this content (invariants 3 and 7).
 /// </summary>
 internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 {
@@ -17,10 +17,8 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     private bool hasSwapped;
     private string? wrong;
 
-    /// <summary>This primary has been asked for one, and was not told yet.</summary>
-    public bool IsUnderWay(Machine machine) => askedAt >= 0 && asker is { IsDead: false } && asker == machine.Process;
+    public bool IsRunning(Machine machine) => askedAt >= 0 && asker is { IsDead: false } && asker == machine.Process;
 
-    /// <summary>A checkpoint is asked of the primary.</summary>
     public void Asked(Machine machine)
     {
         asker = machine.Process;
@@ -30,8 +28,8 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 
     public void Failed() => asker = null;
 
-    /// <summary>The secondary has swapped.</summary>
-    public void Closed(Machine machine, SecondaryReplica replica, CheckpointReport report)
+    /// <summary>Called when the secondary has swapped its buffers.</summary>
+    public void Closed(Machine machine, SecondaryReplica replica)
     {
         int[] values = Content.ValuesOf(machine.Medium!.Content);
         last[machine.Node] = (replica.Epoch, values);
@@ -39,16 +37,16 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
         world.Forced.Closed(machine.Node);
         wrong = askedAt < 0
             ? null
-            : Enumerable.Range(0, values.Length).Select(s => registers.Check(s, values[s], askedAt, observes: false)).FirstOrDefault(w => w is not null);
-        _ = report;
+            : Enumerable.Range(0, values.Length).Select(s => registers.Check(s, values[s], askedAt, observes: false))
+                .FirstOrDefault(w => w is not null);
     }
 
-    /// <summary>The primary was told so: from now on the checkpoint counts.</summary>
-    public void Told(Machine machine, CheckpointReport report)
+    /// <summary>Called when the primary reports the checkpoint as complete.</summary>
+    public void Confirmed(Machine machine, CheckpointReport report)
     {
         if (askedAt >= 0 && !hasSwapped)
         {
-            wrong = "the secondary has made none";
+            wrong = "the secondary has taken no checkpoint";
         }
 
         if (wrong is not null)
@@ -61,12 +59,12 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 
     public bool Has(Machine machine) => last.ContainsKey(machine.Node);
 
-    /// <returns>What the guest must find.</returns>
+    /// <returns>The content that the guest must see.</returns>
     public IReadOnlyList<int> Promoted(Machine machine, int[]? values)
     {
         if (!last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint))
         {
-            world.Violated(new("3 failover gives the last checkpoint", $"{machine.Node} is promoted and had none"));
+            world.Violated(new("3 failover gives the last checkpoint", $"{machine.Node} is promoted without a checkpoint"));
             return values ?? [];
         }
 
@@ -75,7 +73,8 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
             if (values[sector] != checkpoint.Values[sector])
             {
                 world.Violated(new(
-                    "3 failover gives the last checkpoint", $"{machine.Node}, sector {sector}: {values[sector]} instead of {checkpoint.Values[sector]}"));
+                    "3 failover gives the last checkpoint",
+                    $"{machine.Node}, sector {sector}: {values[sector]} instead of {checkpoint.Values[sector]}"));
                 break;
             }
         }
@@ -83,12 +82,13 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
         return checkpoint.Values;
     }
 
-    /// <summary>The secondary VM looks at its disk.</summary>
+    /// <summary>Reads as the secondary VM and compares with the last checkpoint.</summary>
     public async Task LookAsync(Machine machine, SecondaryReplica replica, int firstSector, int count)
     {
         long epoch = replica.Epoch;
         byte[] buffer = new byte[count * Medium.SectorBytes];
-        if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint) || checkpoint.Epoch != epoch
+        if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint)
+            || checkpoint.Epoch != epoch
             || await replica.SecondaryVmDisk.ReadAsync((long)firstSector * Medium.SectorBytes, buffer) != BlockStatus.Ok
             || replica.Epoch != epoch || world.IsDeadAgent(machine))
         {

@@ -5,14 +5,14 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Checks;
 
 /// <summary>
-/// A bit of a primary's map goes, by itself or with the map at the end of a resync: then the target's stable storage holds that grain as the
-/// primary's disk does, except what a guest wrote since the flush that the target answered. Invariant 6.
+/// Invariant 6: when a primary clears a dirty bit or ends its map, the grain is on stable storage on both disks. Later guest writes are
+/// exempt: on the secondary those since its last flush, on the primary those since the attach.
 /// </summary>
 internal sealed class ClearingChecks(SimWorld world)
 {
     private const string Promise = "6 a bit is cleared only when the grain is durable on both disks";
 
-    /// <summary>When the latest flush that this primary's target has answered was asked for.</summary>
+    /// <summary>By primary: when the last successful flush of its secondary was requested.</summary>
     private readonly Dictionary<string, (string Peer, long AskedAt)> flushed = new(StringComparer.Ordinal);
 
     /// <summary>By primary: <see cref="Medium.Writes"/> at the last attach. The activity log covers later writes.</summary>
@@ -26,7 +26,7 @@ internal sealed class ClearingChecks(SimWorld world)
 
     public void Flushed(Machine primary, string peer, long askedAt) => flushed[primary.Node] = (peer, askedAt);
 
-    /// <summary>Bits are about to be written.</summary>
+    /// <summary>Called before the map is written.</summary>
     public void Writes(Machine machine, LineageFiles files, long offsetBytes, ReadOnlySpan<byte> bits)
     {
         if (!IsPrimary(machine) || files.Record.Base.IsNone)
@@ -50,10 +50,11 @@ internal sealed class ClearingChecks(SimWorld world)
         }
     }
 
-    /// <summary>The record is about to be written: where it says that no map is kept any more, all bits are cleared.</summary>
+    /// <summary>Called before the lineage record is written. Ending the map clears all bits.</summary>
     public void Writes(Machine machine, LineageFiles files, LineageRecord next)
     {
-        if (!IsPrimary(machine) || files.Record.Base.IsNone || !next.Base.IsNone || next.Current.IsNone || next.Current != files.Record.Current)
+        if (!IsPrimary(machine) || files.Record.Base.IsNone || !next.Base.IsNone || next.Current.IsNone
+            || next.Current != files.Record.Current)
         {
             return;
         }
@@ -88,7 +89,7 @@ internal sealed class ClearingChecks(SimWorld world)
         int end = Math.Min(first + (LineageFiles.GrainBytes / Medium.SectorBytes), machine.Medium!.Sectors);
         foreach (int sector in EqualCopies.Differing(world, machine, target, first, end, stable: true, last.AskedAt))
         {
-            world.Violated(new(Promise, $"{machine.Node} clears grain {grain}, and sector {sector} is not stable on {target.Node}"));
+            world.Violated(new(Promise, $"{machine.Node} clears grain {grain}, and sector {sector} is not durable on {target.Node}"));
             return;
         }
 

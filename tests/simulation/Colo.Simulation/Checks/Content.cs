@@ -4,8 +4,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>What guests write: each sector says which write and which sector it is of, all over its length, so that nothing torn or misplaced
-/// passes for content.</summary>
+/// <summary>Test data. Each sector repeats the number of its write and its own number, which reveals torn or misplaced data.</summary>
 internal static class Content
 {
     public const int Torn = -1;
@@ -18,7 +17,7 @@ internal static class Content
         }
     }
 
-    /// <summary>The number of the write; 0: zeroes.</summary>
+    /// <summary>Returns the number of the write, 0 for zeroes, or <see cref="Torn"/>.</summary>
     public static int ValueOf(ReadOnlySpan<byte> sector, int number)
     {
         if (sector.IsAllZero())

@@ -1,13 +1,13 @@
 namespace Colo.Simulation.Checks;
 
-/// <summary>How often each fault was injected and each transition was made: what was never exercised was never tested.</summary>
+/// <summary>Counts faults, state transitions and checks.</summary>
 internal sealed class Coverage
 {
     private readonly Dictionary<string, long> counts = new(StringComparer.Ordinal);
 
     public IReadOnlyDictionary<string, long> Counts => counts;
 
-    /// <summary>Told of each count: some faults wait for their moment.</summary>
+    /// <summary>Called for each count. Some faults are triggered by it.</summary>
     public Action<string, long>? Counted { get; set; }
 
     public void Count(string what)

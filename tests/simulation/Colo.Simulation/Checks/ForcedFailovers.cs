@@ -6,49 +6,52 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Checks;
 
 /// <summary>
-/// Failovers for which a person accepts the loss of writes. For each copy that misses writes, this class knows what the copy held when the record
-/// last called it complete. A forced failover to it loses the writes since then and no others. They are reported when the former primary is attached
-/// again. Until the former primary has read the record, it may acknowledge writes, which are lost too.
+/// Checks failovers for which the user accepts data loss. Such a failover may lose only the writes since the promoted copy was last in
+/// sync. That includes writes that the former primary acknowledges until it reads the record. The loss must be reported when the former
+/// primary is attached again.
 /// </summary>
 internal sealed class ForcedFailovers(SimWorld world)
 {
     private const string Promise = "2 a forced failover loses only what was accepted, and reports it";
 
-    /// <summary>A primary without a secondary reads the record once a second. A read that gets no answer ends after two seconds.</summary>
+    /// <summary>A degraded primary polls the record once a second, and a poll times out after two seconds.</summary>
     private static readonly TimeSpan LongestOverlap = TimeSpan.FromSeconds(3.5);
 
-    /// <summary>By the record's term: whether the latest write was asked for by name.</summary>
+    /// <summary>By term: whether the user explicitly requested LatestWrite.</summary>
     private readonly Dictionary<long, bool> accepted = [];
 
-    /// <summary>By node: what a copy that misses writes may hold, and since when it misses them.</summary>
-    private readonly Dictionary<string, LeftCopy> left = new(StringComparer.Ordinal);
+    /// <summary>By node: the possible content of a stale copy.</summary>
+    private readonly Dictionary<string, StaleCopy> left = new(StringComparer.Ordinal);
 
     /// <summary>By node: what the disk held before a resync began to overwrite it.</summary>
     private readonly Dictionary<string, int[]> beforeResync = new(StringComparer.Ordinal);
 
-    /// <summary>By node: writes that its guest asked for after another node had taken over.</summary>
+    /// <summary>By node: writes that its guest issued after a failover to another node.</summary>
     private readonly Dictionary<string, List<(int First, int Count, WriteEntry Entry)>> late = new(StringComparer.Ordinal);
 
-    /// <summary>By node: sectors of which it has acknowledged writes without a secondary.</summary>
+    /// <summary>By node: sectors of the writes that it acknowledged while degraded.</summary>
     private readonly Dictionary<string, HashSet<int>> alone = new(StringComparer.Ordinal);
 
-    /// <summary>Nodes whose writes a forced failover has given up.</summary>
-    private readonly HashSet<string> givenUp = new(StringComparer.Ordinal);
+    /// <summary>Nodes whose writes a forced failover has discarded.</summary>
+    private readonly HashSet<string> discarded = new(StringComparer.Ordinal);
     private readonly HashSet<string> remounted = new(StringComparer.Ordinal);
     private string served = "";
     private long forcedTerm;
 
-    /// <summary>A person names the volume and accepts the loss, if the record is of that term.</summary>
+    /// <summary>The user accepts data loss for a failover from this term.</summary>
     public void Accept(long ofTerm, bool asksForLatest) => accepted[ofTerm] = asksForLatest;
 
-    /// <summary>The latest write was asked for. A copy that has begun a resync then serves what it held before, which the agent calls its last checkpoint.</summary>
+    /// <summary>
+    /// With LatestWrite, a resync target serves its content from before the resync. The agent calls that its last checkpoint.
+    /// </summary>
     public bool IsLatestAsked(long term) => accepted.GetValueOrDefault(term - 1);
 
-    /// <param name="before">As the product wrote it last.</param>
-    /// <param name="replaced">As it was read. Null: it was gone.</param>
-    /// <param name="now">Of a higher term.</param>
+    /// <param name="before">The record that the product wrote last.</param>
+    /// <param name="replaced">The stored record. Null if it was lost.</param>
+    /// <param name="now">The new record, with a higher term.</param>
     public bool IsAccepted(VolumeRecord before, VolumeRecord? replaced, VolumeRecord now) =>
-        (replaced is null ? accepted.Count > 0 : accepted.ContainsKey(replaced.Term)) && (IsComplete(before, now.Primary) || left.ContainsKey(now.Primary));
+        (replaced is null ? accepted.Count > 0 : accepted.ContainsKey(replaced.Term))
+            && (IsComplete(before, now.Primary) || left.ContainsKey(now.Primary));
 
     /// <summary>The record is about to change.</summary>
     public void Changes(VolumeRecord? before, VolumeRecord now)
@@ -59,47 +62,52 @@ internal sealed class ForcedFailovers(SimWorld world)
             return;
         }
 
-        foreach (string node in new[] { before.Primary, before.Secondary }.Where(n => n.Length > 0 && IsComplete(before, n) && !IsComplete(now, n)))
+        foreach (string node in new[] { before.Primary, before.Secondary }.Where(
+            n => n.Length > 0 && IsComplete(before, n) && !IsComplete(now, n)))
         {
-            Leave(node, wroteOn: node == before.Primary);
+            MarkStale(node, wasPrimary: node == before.Primary);
         }
     }
 
-    /// <summary>Another pool or disk took the place of the newest one. Nobody knows what a forced failover to it serves, except that it is one moment.</summary>
+    /// <summary>The pool or disk was replaced, so the content after a forced failover to it is unknown.</summary>
     public void Remounted(Machine machine) => remounted.Add(machine.Node);
 
-    /// <summary>This copy is about to serve. True: see <see cref="Remounted"/>. The record may still call it in sync, because its new disk was.</summary>
-    public bool IsUnknown(Machine machine, long term) => remounted.Remove(machine.Node) && (left.ContainsKey(machine.Node) || accepted.ContainsKey(term - 1));
+    /// <summary>True if the disk was replaced (<see cref="Remounted"/>). The record may still say InSync for the former disk.</summary>
+    public bool IsUnknown(Machine machine, long term) =>
+        remounted.Remove(machine.Node) && (left.ContainsKey(machine.Node) || accepted.ContainsKey(term - 1));
 
     /// <summary>A replica's files are about to be deleted. The volume itself is never deleted here.</summary>
     public void Deletes(Machine machine)
     {
         // A primary whose creation failed has never served.
-        if (world.Arbiter.Record is { } record && IsComplete(record, machine.Node) && (record.Primary != machine.Node || machine.State is { MayHoldData: true }))
+        if (world.Arbiter.Record is { } record && IsComplete(record, machine.Node)
+            && (record.Primary != machine.Node || machine.State is { MayHoldData: true }))
         {
-            world.Violated(new("13 a replica is deleted only with its consent", $"{machine.Node} deletes its copy, and the record says that it has every write: {record}"));
+            world.Violated(new(
+                "13 a replica is deleted only with its consent",
+                $"{machine.Node} deletes its copy, and the record says that it has every write: {record}"));
         }
     }
 
     /// <summary>A resync has made both copies equal.</summary>
-    public void Filled(string primary, string secondary)
+    public void Synced(string primary, string secondary)
     {
         Gone(secondary);
         alone.Remove(primary);
     }
 
-    /// <summary>What this copy had is no more.</summary>
+    /// <summary>Forgets a copy that was deleted or overwritten.</summary>
     public void Gone(string node)
     {
         left.Remove(node);
         beforeResync.Remove(node);
         late.Remove(node);
-        givenUp.Remove(node);
+        discarded.Remove(node);
         alone.Remove(node);
         remounted.Remove(node);
     }
 
-    /// <summary>The secondary has closed an epoch. If it was being filled, it is equal now, and the record does not say so yet.</summary>
+    /// <summary>The secondary has closed an epoch. A resync target is equal now, although the record does not say so yet.</summary>
     public void Closed(string node)
     {
         if (left.ContainsKey(node))
@@ -110,7 +118,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     }
 
     /// <summary>A primary is about to write to a secondary that differs.</summary>
-    public void Fills(Machine primary, Machine secondary, LineageReport? report)
+    public void ResyncBegins(Machine primary, Machine secondary, LineageReport? report)
     {
         if (secondary.Medium is { } medium)
         {
@@ -118,23 +126,27 @@ internal sealed class ForcedFailovers(SimWorld world)
         }
 
         // A report cannot name writes that are missing because an older disk was put back.
-        if (report is null || !givenUp.Remove(secondary.Node) || remounted.Contains(secondary.Node)
+        if (report is null || !discarded.Remove(secondary.Node) || remounted.Contains(secondary.Node)
             || !alone.TryGetValue(secondary.Node, out HashSet<int>? lost))
         {
             return;
         }
 
-        int unreported = lost.FirstOrDefault(s => report.Record.Base.IsNone || report.Dirty?.IsAnySet(new((long)s * Medium.SectorBytes, Medium.SectorBytes)) != true, -1);
+        int unreported = lost.FirstOrDefault(
+            s => report.Record.Base.IsNone || report.Dirty?.IsAnySet(new((long)s * Medium.SectorBytes, Medium.SectorBytes)) != true, -1);
         if (unreported >= 0)
         {
-            world.Violated(new(Promise, $"{primary.Node} overwrites {secondary.Node}, which had acknowledged a write to sector {unreported}, and does not report it"));
+            world.Violated(new(
+                Promise,
+                $"{primary.Node} overwrites {secondary.Node}, which had acknowledged a write to sector {unreported}, and "
+                + "does not report it"));
         }
 
         world.Coverage.Count("check:2 rolled back as reported");
     }
 
     /// <summary>The first write to a copy without a lineage. If it misses writes, a resync begins.</summary>
-    public void FillsUnannounced(Machine secondary)
+    public void ResyncBeginsUnannounced(Machine secondary)
     {
         if (left.ContainsKey(secondary.Node) && secondary.Medium is { } medium)
         {
@@ -142,8 +154,7 @@ internal sealed class ForcedFailovers(SimWorld world)
         }
     }
 
-    /// <summary>Only this node has that write, whatever its term.</summary>
-    public void AcknowledgedAlone(string node, BlockRange range)
+    public void AcknowledgedDegraded(string node, BlockRange range)
     {
         if (!alone.TryGetValue(node, out HashSet<int>? sectors))
         {
@@ -153,7 +164,7 @@ internal sealed class ForcedFailovers(SimWorld world)
         sectors.UnionWith(Enumerable.Range((int)(range.Offset / Medium.SectorBytes), (int)(range.Length / Medium.SectorBytes)));
     }
 
-    /// <summary>A guest asked a primary for a write after another one had been promoted.</summary>
+    /// <summary>A guest sent a write to a primary after another node was promoted.</summary>
     public void Late(Machine machine, int first, int count, WriteEntry entry)
     {
         if (!late.TryGetValue(machine.Node, out List<(int First, int Count, WriteEntry Entry)>? entries))
@@ -164,42 +175,43 @@ internal sealed class ForcedFailovers(SimWorld world)
         entries.Add((first, count, entry));
     }
 
-    /// <summary>This copy is about to serve. If it misses writes, the guest goes on from what it held before them.</summary>
-    /// <returns>Null: it misses none. Otherwise what its disk held before a resync began; empty if none had begun.</returns>
+    /// <summary>Called before a copy serves. If it is stale, the register model is reset to its content.</summary>
+    /// <returns>Null if the copy is not stale. Otherwise its content from before a resync, or empty if no resync had begun.</returns>
     public int[]? Promotes(Machine machine, long term)
     {
         string former = served;
         served = machine.Node;
-        if (former != machine.Node && left.TryGetValue(former, out LeftCopy? last) && last.WroteOn)
+        if (former != machine.Node && left.TryGetValue(former, out StaleCopy? last) && last.WasPrimary)
         {
             // Until now the former primary and its secondary took writes.
             left.Remove(former);
-            Leave(former, wroteOn: true);
+            MarkStale(former, wasPrimary: true);
         }
 
-        if (!left.Remove(machine.Node, out LeftCopy? copy))
+        if (!left.Remove(machine.Node, out StaleCopy? copy))
         {
             return null;
         }
 
-        world.Trace.Say($"{machine.Node} misses writes, and is promoted under term {term} all the same");
+        world.Trace.Log($"{machine.Node} is promoted under term {term} although it misses writes");
         bool hasBegunResync = beforeResync.Remove(machine.Node, out int[]? older);
         if (former != machine.Node)
         {
-            Leave(former);
+            MarkStale(former);
             if (!hasBegunResync && !copy.MayHaveMore)
             {
                 // The former primary's map does not have what a resync had copied.
-                givenUp.Add(former);
+                discarded.Add(former);
             }
         }
 
-        foreach ((int first, int count, WriteEntry entry) in late.Remove(machine.Node, out List<(int First, int Count, WriteEntry Entry)>? entries) ? entries : [])
+        foreach ((int first, int count, WriteEntry entry) in late.Remove(
+            machine.Node, out List<(int First, int Count, WriteEntry Entry)>? entries) ? entries : [])
         {
             copy.Content.Add(first, count, entry);
         }
 
-        if (copy.MayHaveMore || copy.WroteOn)
+        if (copy.MayHaveMore || copy.WasPrimary)
         {
             copy.Content.AddUnsure(world.Registers, copy.Since);
         }
@@ -210,25 +222,26 @@ internal sealed class ForcedFailovers(SimWorld world)
         return hasBegunResync ? older : [];
     }
 
-    /// <summary>The primary of a former term has just acknowledged a write. True: nobody could have stopped it sooner.</summary>
+    /// <summary>True if the primary of a former term could not yet have learned of the forced failover.</summary>
     public bool MayAcknowledge(Machine machine, long term)
     {
-        TimeSpan since = world.Lives.PromotedAt > machine.Process!.UninformedUntil ? world.Lives.PromotedAt : machine.Process.UninformedUntil;
+        TimeSpan since =
+            world.Promotions.PromotedAt > machine.Process!.UninformedUntil ? world.Promotions.PromotedAt : machine.Process.UninformedUntil;
         return term < forcedTerm && world.Engine.Elapsed - since < LongestOverlap;
     }
 
-    private void Leave(string node, bool wroteOn = false)
+    private void MarkStale(string node, bool wasPrimary = false)
     {
         Registers content = world.Registers.Copy();
         content.ForgetUnseenPromotion();
-        left.TryAdd(node, new(content, world.Registers.Now, MayHaveMore: false, wroteOn));
+        left.TryAdd(node, new(content, world.Registers.Now, MayHaveMore: false, wasPrimary));
     }
 
-    /// <param name="Content">What it held at least.</param>
-    /// <param name="Since">From then on it may miss writes.</param>
-    /// <param name="MayHaveMore">A primary went on writing to it.</param>
+    /// <param name="Content">The content when the copy became stale.</param>
+    /// <param name="Since">When the copy became stale.</param>
+    /// <param name="MayHaveMore">A primary continued to write to it.</param>
     /// <param name="WroteOn">It was the primary, and served until it saw the new record.</param>
-    private sealed record LeftCopy(Registers Content, long Since, bool MayHaveMore, bool WroteOn = false);
+    private sealed record StaleCopy(Registers Content, long Since, bool MayHaveMore, bool WasPrimary = false);
 
     private static bool IsComplete(VolumeRecord record, string node) =>
         record.Primary == node || (record.Secondary == node && record.SecondaryState == SecondaryState.InSync);

@@ -3,12 +3,12 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>What may happen to the arbiter's record, whoever changes it: invariants 1 and 8, as far as the record shows them.</summary>
+/// <summary>Invariants 1 and 8: checks every change of the volume record.</summary>
 internal sealed class RecordRules(Action<ViolationException> violated, Action<VolumeRecord> inSync, SimWorld world)
 {
-    /// <param name="before">As the product wrote it last.</param>
-    /// <param name="replaced">As it was read: gone, or an old copy, after a fault.</param>
-    /// <param name="now">What is written.</param>
+    /// <param name="before">The record that the product wrote last.</param>
+    /// <param name="replaced">The stored record. After a fault it may be missing or outdated.</param>
+    /// <param name="now">The new record.</param>
     public void Changed(VolumeRecord? before, VolumeRecord? replaced, VolumeRecord now)
     {
         bool isAccepted = before is not null && world.Forced.IsAccepted(before, replaced, now);
@@ -27,7 +27,8 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
         {
             violated(new("1 one primary per term", $"{before} became {now}"));
         }
-        else if (now.Term > before.Term && (now.Primary != before.Secondary || before.SecondaryState != SecondaryState.InSync) && !isAccepted)
+        else if (now.Term > before.Term && (now.Primary != before.Secondary || before.SecondaryState != SecondaryState.InSync)
+            && !isAccepted)
         {
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
         }

@@ -1,11 +1,11 @@
 namespace Colo.Simulation.Checks;
 
-/// <summary>One write of a guest, as the checks remember it: when it was asked for, when it ended, and whether it was acknowledged.</summary>
+/// <summary>One write of a guest.</summary>
 internal sealed class WriteEntry(int value, long asked, long term)
 {
     public int Value => value;
 
-    /// <summary>In the order of events, not of the clock.</summary>
+    /// <summary>Logical time of the request.</summary>
     public long Asked => asked;
 
     public long Term => term;
@@ -17,28 +17,31 @@ internal sealed class WriteEntry(int value, long asked, long term)
     /// <summary>The primary's disk failed it. Only the secondary may have it, and may be lost after a guest has read it.</summary>
     public bool HasFailed { get; set; }
 
-    /// <summary>As another copy of the disk has it. What is still being written now is there, or never will be.</summary>
-    public WriteEntry Copy(long now) => new(value, asked, term) { Ended = Math.Min(Ended, now), IsAcknowledged = IsAcknowledged, HasFailed = HasFailed };
+    /// <summary>Copies the entry for another copy of the disk. A write in flight counts as ended there.</summary>
+    public WriteEntry Copy(long now) =>
+        new(value, asked, term) { Ended = Math.Min(Ended, now), IsAcknowledged = IsAcknowledged, HasFailed = HasFailed };
 }
 
 /// <summary>
-/// Every sector as a register: which values a read may return, given what was asked for, acknowledged, read and flushed so far. Invariants 2, 3
-/// and 11. A value that a read has returned after its write ended stays: what a guest has read once does not change back.
+/// Invariants 2, 3 and 11: models each sector as a register, and knows which values a read may return. Once a read has returned a completed
+/// write, no older value may come back.
 /// </summary>
-/// <remarks>A read may return a write unless another one, acknowledged before the read was asked for, was asked for after that write had ended.
-/// What was overwritten since the last flush is remembered, because a power loss may bring it back.</remarks>
+/// <remarks>
+/// A read may return write A unless a write B began after A ended and was acknowledged before the read began. Values that were overwritten
+/// since the last flush are kept, because a power loss may bring them back.
+/// </remarks>
 internal sealed class Registers
 {
     private readonly Clock clock;
     private readonly List<Value>[] sectors;
 
-    /// <summary>Acknowledgements before it count for nothing: a power loss may have taken what they acknowledged.</summary>
+    /// <summary>By sector: writes before this time may have been dropped by a power loss.</summary>
     private readonly long[] lossFloor;
 
-    /// <summary>Writes asked for before it are not made durable by a later flush: an fsync failed with them.</summary>
+    /// <summary>By sector: writes before this time were part of a failed flush, so no later flush makes them durable.</summary>
     private readonly long[] flushFloor;
 
-    /// <summary>When the whole disk was settled last, and when a guest had an answer last.</summary>
+    /// <summary>When a promotion last fixed the content of the whole disk.</summary>
     private long settledAt = -1;
     private long answeredAt = -1;
 
@@ -64,7 +67,7 @@ internal sealed class Registers
         Become(other);
     }
 
-    /// <summary>Of all copies: what happened to one of them is earlier or later than what happened to another.</summary>
+    /// <summary>Logical time, shared by all copies.</summary>
     private sealed class Clock
     {
         public long Tick { get; set; }
@@ -74,7 +77,7 @@ internal sealed class Registers
     {
         public WriteEntry Entry => entry;
 
-        /// <summary>When a read showed that another value had won; MaxValue: it may be there.</summary>
+        /// <summary>When a read ruled this value out. MaxValue while it is possible.</summary>
         public long DeadSince { get; set; } = long.MaxValue;
     }
 
@@ -84,10 +87,10 @@ internal sealed class Registers
 
     public long Tick() => ++clock.Tick;
 
-    /// <summary>What a copy of the disk may hold that gets no further writes. What is being written may be on it, or not.</summary>
+    /// <summary>Models a copy that gets no more writes. It may or may not have the writes in flight.</summary>
     public Registers Copy() => new(this);
 
-    /// <summary>The guest goes on from that copy. What only this one had is lost.</summary>
+    /// <summary>Replaces this model with that of another copy.</summary>
     public void Become(Registers other)
     {
         (settledAt, answeredAt) = (other.settledAt, other.answeredAt);
@@ -99,7 +102,7 @@ internal sealed class Registers
         }
     }
 
-    /// <summary>Only this copy of the disk has, or may have, that write.</summary>
+    /// <summary>Adds a write to this copy only.</summary>
     public void Add(int first, int count, WriteEntry entry)
     {
         for (int i = first; i < first + count; i++)
@@ -108,16 +111,18 @@ internal sealed class Registers
         }
     }
 
-    /// <summary>This copy of the disk may also have what was written to the other one since that moment.</summary>
+    /// <summary>Adds the other copy's later writes as possible values.</summary>
     public void AddUnsure(Registers other, long since)
     {
         for (int i = 0; i < sectors.Length; i++)
         {
-            sectors[i].AddRange(other.sectors[i].Where(v => v.Entry.Asked > since).Select(v => new Value(new(v.Entry.Value, v.Entry.Asked, v.Entry.Term) { Ended = Now })));
+            sectors[i].AddRange(
+                other.sectors[i].Where(v => v.Entry.Asked > since)
+                    .Select(v => new Value(new(v.Entry.Value, v.Entry.Asked, v.Entry.Term) { Ended = Now })));
         }
     }
 
-    /// <summary>A write of this sector was under way at that moment, or later.</summary>
+    /// <summary>True if a write to this sector was in flight at that time or later.</summary>
     public bool IsWritten(int sector, long since) => sectors[sector].Exists(v => v.Entry.Ended > since);
 
     public WriteEntry BeginWrite(int first, int count, int value, long term, bool visible)
@@ -137,7 +142,9 @@ internal sealed class Registers
         answeredAt = acknowledged ? Now : answeredAt;
     }
 
-    /// <summary>If the copy that was promoted last has answered nobody, the former primary may go on, also with unacknowledged writes that only it has.</summary>
+    /// <summary>
+    /// Undoes the last promotion if it has served no guest. The former primary may then continue with its unacknowledged writes.
+    /// </summary>
     public void ForgetUnseenPromotion()
     {
         if (answeredAt > settledAt)
@@ -151,9 +158,11 @@ internal sealed class Registers
         }
     }
 
-    /// <summary>Null: the value is one that a read asked for at <paramref name="asked"/> may return; otherwise what is wrong.</summary>
-    /// <param name="settles">Nothing that is on its way can change this sector any more: what was read is what it is.</param>
-    /// <param name="observes">A guest has seen it; otherwise only a check has.</param>
+    /// <summary>
+    /// Returns null if a read that began at <paramref name="asked"/> may return this value, and otherwise an error message.
+    /// </summary>
+    /// <param name="settles">No write in flight can change this sector any more.</param>
+    /// <param name="observes">A guest has read the value, not only a check.</param>
     public string? Check(int sector, int value, long asked, bool settles = false, bool observes = true)
     {
         List<Value> values = sectors[sector];
@@ -169,7 +178,8 @@ internal sealed class Registers
 
         if (found is null)
         {
-            return $"sector {sector} holds {Name(value)}; possible are {string.Join(", ", values.Where(v => v.DeadSince > asked && v.Entry.Ended >= overwrittenBefore).Select(v => Name(v.Entry.Value)))}";
+            IEnumerable<Value> possible = values.Where(v => v.DeadSince > asked && v.Entry.Ended >= overwrittenBefore);
+            return $"sector {sector} holds {Name(value)}; expected one of {string.Join(", ", possible.Select(v => Name(v.Entry.Value)))}";
         }
 
         settledAt = settles ? Now : settledAt;
@@ -188,14 +198,15 @@ internal sealed class Registers
         return null;
     }
 
-    /// <summary>A write was acknowledged by a primary whose term another one has ended: it must have been on the disk that was promoted.</summary>
+    /// <summary>Checks that a write that was acknowledged after its term is on the promoted disk.</summary>
     public string? CheckLateAcknowledgement(int first, int count, WriteEntry entry)
     {
         for (int i = first; i < first + count; i++)
         {
-            // What was found at the promotion is alive, or was overwritten later.
+            // The value found at the promotion is still possible, or was overwritten later.
             if (sectors[i].Find(v => v.Entry == entry) is { DeadSince: < long.MaxValue } lost
-                && sectors[i].TrueForAll(v => v.DeadSince <= lost.DeadSince || v.Entry.Ended < entry.Asked || v.Entry.Asked > lost.DeadSince))
+                && sectors[i].TrueForAll(
+                    v => v.DeadSince <= lost.DeadSince || v.Entry.Ended < entry.Asked || v.Entry.Asked > lost.DeadSince))
             {
                 return $"sector {i}: {Name(entry.Value)} was acknowledged after its term, and is not on the promoted disk";
             }
@@ -228,7 +239,7 @@ internal sealed class Registers
         }
     }
 
-    /// <summary>Goes on from a disk that lost power with unflushed writes: each sector may hold anything since the last flush.</summary>
+    /// <summary>After a power loss, each sector may hold any value since the last flush.</summary>
     public void LosePower()
     {
         Tick();
@@ -242,7 +253,7 @@ internal sealed class Registers
         }
     }
 
-    /// <summary>Goes back to one moment, exactly.</summary>
+    /// <summary>Sets every sector to exactly one value.</summary>
     public void Reset(IReadOnlyList<int> values, long term)
     {
         Tick();
@@ -278,5 +289,5 @@ internal sealed class Registers
         return latest;
     }
 
-    private static string Name(int value) => value == 0 ? "zeroes" : value < 0 ? "no content of any write" : $"write {value}";
+    private static string Name(int value) => value == 0 ? "zeroes" : value < 0 ? "torn data" : $"write {value}";
 }

@@ -8,14 +8,13 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Checks;
 
 /// <summary>
-/// Comparisons of both copies. One that completes leaves them equal and has counted the blocks that had rotted, and no others. None changes the
-/// primary's disk, and none stands still.
+/// A completed verify leaves both copies equal and reports exactly the corrupted blocks. No verify changes the primary's disk or stalls.
 /// </summary>
 internal sealed class VerifyChecks(SimWorld world)
 {
     private const string Promise = "15 a verify finds and repairs what differs";
 
-    /// <summary>Longer than every timeout on its way.</summary>
+    /// <summary>Longer than any timeout that a verify can meet.</summary>
     private static readonly TimeSpan LongestStep = TimeSpan.FromSeconds(45);
 
     private readonly HashSet<int> rottenBefore = [];
@@ -27,7 +26,7 @@ internal sealed class VerifyChecks(SimWorld world)
     private Engine.SimProcess? peer;
     private (string Id, long Bytes, TimeSpan Since) step = ("", 0, TimeSpan.Zero);
 
-    /// <summary>A call was answered: a verify runs, perhaps for a while.</summary>
+    /// <summary>Called when the agent has accepted a verify request.</summary>
     public void Began(Machine primary)
     {
         if (Of(primary) is { State: VerifyState.Running } progress && progress.Id != id)
@@ -38,14 +37,14 @@ internal sealed class VerifyChecks(SimWorld world)
             peer = PeerOf(primary)?.Process;
             if (PeerOf(primary) is { Medium: { } medium })
             {
-                // What is behind the first step may have been read already.
+                // The verify may already have passed some of these sectors.
                 rottenSince.UnionWith(medium.Rotten);
                 rottenBefore.UnionWith(progress.CheckedBytes == 0 ? medium.Rotten : []);
             }
         }
     }
 
-    /// <summary>Blocks of a secondary in sync change silently.</summary>
+    /// <summary>Silently corrupts sectors of a secondary that is in sync.</summary>
     public bool TryRot(Machine primary, Machine secondary, int first, int count, Engine.Dice dice)
     {
         _ = Of(primary, out ServeState state);
@@ -62,7 +61,7 @@ internal sealed class VerifyChecks(SimWorld world)
         return changed.Length > 0;
     }
 
-    /// <summary>The copy may be used for something else than a comparison from here on. Nothing would notice what has rotted.</summary>
+    /// <summary>Undoes the corruption before the copy is used. Only a verify could detect it.</summary>
     public void Heal(Machine machine, long offsetBytes = 0, long length = long.MaxValue / 2)
     {
         if (machine.Medium is { Rotten.Count: > 0 } medium)
@@ -93,28 +92,30 @@ internal sealed class VerifyChecks(SimWorld world)
             return;
         }
 
-        int[] found = Blocks(rottenSince);
+        CheckNotReverted(primary);
+        int[] found = Blocks(rottenSince.Union(primary.OpenDisk!.Reverted));
         long reported = progress.DifferentBytes / ChecksumDevice.BlockBytes;
         if (reported > found.Length || (progress.FirstDifference is { } first && !found.Contains((int)(first / ChecksumDevice.BlockBytes))))
         {
             Violated(primary, $"reports {reported} different blocks, the first at {progress.FirstDifference}; {found.Length} had rotted");
         }
 
-        if (progress.State == VerifyState.Completed && PeerOf(primary) is { } secondary && secondary.Process == peer && IsProtected(world.Arbiter.Record) && EqualCopies.AreComparable(world, primary, secondary))
+        if (progress.State == VerifyState.Completed && PeerOf(primary) is { } secondary && secondary.Process == peer
+            && IsProtected(world.Arbiter.Record) && EqualCopies.AreComparable(world, primary, secondary))
         {
             CheckCompleted(primary, secondary, reported);
         }
     }
 
-    /// <summary>Asked at random moments.</summary>
-    public void Look(Machine primary)
+    /// <summary>Called at random times.</summary>
+    public void Check(Machine primary)
     {
         if (Of(primary, out ServeState state) is not { State: VerifyState.Running } progress)
         {
             return;
         }
 
-        // Without an answer of the arbiter nothing goes on, and so it is with a disk that hangs.
+        // A verify cannot advance while the arbiter does not reply or a disk hangs.
         bool isHeldUp = primary.Process!.IsPaused || state == ServeState.Suspended || world.Machines.Any(m => m.Disk.Hangs);
         if (isHeldUp || step.Id != progress.Id || step.Bytes != progress.CheckedBytes)
         {
@@ -122,7 +123,7 @@ internal sealed class VerifyChecks(SimWorld world)
         }
         else if (world.Engine.Elapsed - step.Since > LongestStep)
         {
-            Violated(primary, $"stands at {progress.CheckedBytes} of {progress.TotalBytes} bytes since {step.Since}");
+            Violated(primary, $"is stalled at {progress.CheckedBytes} of {progress.TotalBytes} bytes since {step.Since}");
         }
     }
 
@@ -139,10 +140,33 @@ internal sealed class VerifyChecks(SimWorld world)
         return replica?.VerifyProgress;
     }
 
-    private static int[] Blocks(IEnumerable<int> sectors) => [.. sectors.Select(s => s / (ChecksumDevice.BlockBytes / Medium.SectorBytes)).Distinct()];
+    private static int[] Blocks(IEnumerable<int> sectors) =>
+        [.. sectors.Select(s => s / (ChecksumDevice.BlockBytes / Medium.SectorBytes)).Distinct()];
 
     private Machine? PeerOf(Machine primary) =>
-        world.Arbiter.Record is { } record && record.Primary == primary.Node && record.Secondary.Length > 0 ? world.Machine(record.Secondary) : null;
+        world.Arbiter.Record is { } record && record.Primary == primary.Node && record.Secondary.Length > 0
+            ? world.Machine(record.Secondary)
+            : null;
+
+    /// <summary>After a failed writeback the disks do differ, but the secondary has the right content and must keep it.</summary>
+    private void CheckNotReverted(Machine primary)
+    {
+        if (PeerOf(primary) is not { IsRunning: true, Medium: { } medium } secondary
+            || secondary.Process != peer
+            || !IsProtected(world.Arbiter.Record))
+        {
+            return;
+        }
+
+        foreach (int sector in primary.OpenDisk!.Reverted.Except(medium.Rotten))
+        {
+            int value = Content.ValueOf(medium.Sector(sector), sector);
+            if (world.Registers.Check(sector, value, world.Registers.Now, observes: false) is { } wrong)
+            {
+                Violated(primary, $"has copied older content to {secondary.Node}: {wrong}");
+            }
+        }
+    }
 
     private void CheckCompleted(Machine primary, Machine secondary, long reported)
     {
@@ -152,7 +176,9 @@ internal sealed class VerifyChecks(SimWorld world)
             Violated(primary, $"reports {reported} different blocks; {Blocks(sure).Length} had rotted before it began");
         }
 
-        foreach (int sector in EqualCopies.Differing(world, primary, secondary, 0, primary.Medium!.Sectors, stable: false, world.Registers.Now).Except(secondary.Medium!.Rotten.Except(rottenBefore)))
+        IEnumerable<int> differing =
+            EqualCopies.Differing(world, primary, secondary, 0, primary.Medium!.Sectors, stable: false, world.Registers.Now);
+        foreach (int sector in differing.Except(secondary.Medium!.Rotten.Except(rottenBefore)))
         {
             Violated(primary, $"has completed, and sector {sector} of {secondary.Node} differs");
             return;
@@ -178,9 +204,9 @@ internal sealed class VerifyChecks(SimWorld world)
         world.Coverage.Count($"check:15 verified{(sure.Length > 0 ? " and repaired" : "")}");
     }
 
-    private void Violated(Machine primary, string what) => world.Violated(new(Promise, $"the verify {id} of {primary.Node} {what}"));
+    private void Violated(Machine primary, string what) => world.Violated(new(Promise, $"{id} of {primary.Node} {what}"));
 
-    /// <summary>What a primary reads for its guest. A rotten block would go to the guest, and nothing would notice.</summary>
+    /// <summary>Undoes the corruption before the primary reads a range for its guest. The product cannot detect it there.</summary>
     public sealed class Reads(IBlockDevice inner, AgentParts parts) : WrappedDevice(inner)
     {
         public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)

@@ -1,6 +1,6 @@
 namespace Colo.Simulation.Checks;
 
-/// <summary>The product broke a promise. The run ends with it.</summary>
+/// <summary>The product has violated an invariant. This ends the run.</summary>
 internal sealed class ViolationException(string promise, string what) : Exception($"{promise}: {what}")
 {
     public string Promise => promise;

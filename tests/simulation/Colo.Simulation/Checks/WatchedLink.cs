@@ -5,7 +5,7 @@ using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>The way to a secondary, below every mutant: what the secondary has really been told and has really answered.</summary>
+/// <summary>Reports the requests to a secondary to the checks. It sits below the planted bugs, so it sees the real traffic.</summary>
 internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
 {
     /// <summary>A secondary without a lineage gets a full copy, whatever it holds.</summary>
@@ -50,10 +50,11 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         {
             hasBegun = true;
             parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
-            parts.World.Ancestry.Begins(parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
+            parts.World.Ancestry.Begins(
+                parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
             if (!announcement.IsEqual)
             {
-                parts.World.Forced.Fills(parts.Machine, parts.World.Machine(PeerNode), report);
+                parts.World.Forced.ResyncBegins(parts.Machine, parts.World.Machine(PeerNode), report);
             }
 
             parts.World.Clearing.Attached(parts.Machine, PeerNode);
@@ -70,7 +71,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         if (!hasBegun && !parts.Process.IsDead)
         {
             hasBegun = true;
-            parts.World.Forced.FillsUnannounced(parts.World.Machine(PeerNode));
+            parts.World.Forced.ResyncBeginsUnannounced(parts.World.Machine(PeerNode));
         }
     }
 }

@@ -4,10 +4,10 @@ using Colo.Nbd.Wire;
 namespace Colo.Simulation.Checks;
 
 /// <summary>
-/// Both directions of one NBD connection, message by message, as they are sent: no reply without its request, no second reply, no cookie
-/// that is used twice at a time, and no more requests on the wire than the client's bound. Invariant 12.
+/// Invariant 12: parses both directions of an NBD connection. Each reply needs an open request, cookies in flight are unique, and the
+/// client keeps to its request limit.
 /// </summary>
-internal sealed class Wire(string name, int mostRequests, Action<ViolationException> violated)
+internal sealed class Wire(string name, int maxRequests, Action<ViolationException> violated)
 {
     private const string Promise = "12 no reply without its request";
     private const int GreetingBytes = 18;
@@ -27,7 +27,7 @@ internal sealed class Wire(string name, int mostRequests, Action<ViolationExcept
 
     public long Replies { get; private set; }
 
-    public void Says(bool isClient, ReadOnlySpan<byte> bytes)
+    public void Observe(bool isClient, ReadOnlySpan<byte> bytes)
     {
         List<byte> said = isClient ? fromClient : fromServer;
         said.AddRange(bytes);
@@ -41,7 +41,7 @@ internal sealed class Wire(string name, int mostRequests, Action<ViolationExcept
         said.RemoveRange(0, at);
     }
 
-    /// <returns>Bytes of the message; 0: it is not all there.</returns>
+    /// <returns>Length of the message, or 0 if it is incomplete.</returns>
     private int Request(ReadOnlySpan<byte> from)
     {
         if (!clientBegan)
@@ -52,7 +52,7 @@ internal sealed class Wire(string name, int mostRequests, Action<ViolationExcept
 
         if (from.Length < 28)
         {
-            // The shortest request; an option is shorter where it carries nothing.
+            // Only an option can be shorter than a request header.
             return from.Length >= 16 && Magic(from) == OptionMagic ? Whole(from, 16L + Uint(from, 12)) : 0;
         }
 
@@ -103,14 +103,17 @@ internal sealed class Wire(string name, int mostRequests, Action<ViolationExcept
             case NbdMagic.SimpleReply:
             {
                 ulong cookie = Ulong(from, 8);
-                bool brings = open.TryGetValue(cookie, out (NbdCommand Command, uint Length) asked) && asked.Command == NbdCommand.Read && Uint(from, 4) == 0;
+                bool brings = open.TryGetValue(cookie, out (NbdCommand Command, uint Length) asked) && asked.Command == NbdCommand.Read
+                    && Uint(from, 4) == 0;
                 return Answer(cookie, isLast: true, Whole(from, 16L + (brings ? asked.Length : 0)));
             }
 
             case NbdMagic.StructuredReply:
                 return from.Length < 20 ? 0 : Answer(Ulong(from, 8), (Ushort(from, 4) & ReplyDone) != 0, Whole(from, 20L + Uint(from, 16)));
             case NbdMagic.ExtendedReply:
-                return from.Length < 32 ? 0 : Answer(Ulong(from, 8), (Ushort(from, 4) & ReplyDone) != 0, Whole(from, 32L + (long)Ulong(from, 24)));
+                return from.Length < 32
+                    ? 0
+                    : Answer(Ulong(from, 8), (Ushort(from, 4) & ReplyDone) != 0, Whole(from, 32L + (long)Ulong(from, 24)));
             default:
                 return Broken($"the server sends {Magic(from):x8}");
         }
@@ -126,10 +129,10 @@ internal sealed class Wire(string name, int mostRequests, Action<ViolationExcept
         Requests++;
         if (!open.TryAdd(cookie, (command, length)))
         {
-            return Broken($"request {cookie:x} is asked twice at a time");
+            return Broken($"request {cookie:x} is in flight twice");
         }
 
-        return open.Count <= mostRequests ? whole : Broken($"{open.Count} requests on the wire, {mostRequests} are allowed");
+        return open.Count <= maxRequests ? whole : Broken($"{open.Count} requests on the wire, {maxRequests} are allowed");
     }
 
     private int Answer(ulong cookie, bool isLast, int whole)

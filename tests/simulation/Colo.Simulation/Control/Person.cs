@@ -6,13 +6,13 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Control;
 
-/// <summary>Who reads what the status says when nothing goes wrong any more, and does what it asks for.</summary>
+/// <summary>The user. After the last fault, the user reads the status and follows its advice.</summary>
 internal sealed class Person(SimWorld world)
 {
     private static readonly string[] Damage =
         ["checksum is wrong", "is another file", "old copy was", "is refused:", "disk is inconsistent", "is at write"];
 
-    /// <summary>The only copy that may serve is refused, with a name for it: no program decides what is to be lost.</summary>
+    /// <summary>True if the only copy that may serve is reported as damaged. Only the user may then accept data loss.</summary>
     public bool MustDecide()
     {
         if (world.Operator!.Situation == VolumeSituation.RecordLost)
@@ -20,7 +20,9 @@ internal sealed class Person(SimWorld world)
             return world.Machines.Any(m => IsDamage(m.Agent?.Volume.Fault));
         }
 
-        if (world.Arbiter.Record is not { } record || world.Operator.Situation is not (VolumeSituation.PrimaryLost or VolumeSituation.Promoting or VolumeSituation.PrimaryUnprepared))
+        if (world.Arbiter.Record is not { } record
+            || world.Operator.Situation
+                is not (VolumeSituation.PrimaryLost or VolumeSituation.Promoting or VolumeSituation.PrimaryUnprepared))
         {
             return false;
         }
@@ -46,8 +48,10 @@ internal sealed class Person(SimWorld world)
         if (world.Intent.Resync is null && world.Arbiter.Record is { Secondary.Length: > 0 } record
             && (IsDamage(ReplicaOf(record.Secondary).Fault) || IsDamage(ReplicaOf(record.Primary).Primary?.AttachFailure)))
         {
-            world.Trace.Say($"a person has the copy of {record.Secondary} made anew: {ReplicaOf(record.Secondary).Fault ?? ReplicaOf(record.Primary).Primary!.AttachFailure}");
-            world.Coverage.Count("end:copy made anew");
+            world.Trace.Log(
+                $"the user rebuilds the copy of {record.Secondary}: "
+                + $"{ReplicaOf(record.Secondary).Fault ?? ReplicaOf(record.Primary).Primary!.AttachFailure}");
+            world.Coverage.Count("end:copy rebuilt");
             world.Intent = world.Intent with { Resync = record.Secondary };
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));
         }

@@ -6,7 +6,7 @@ using Grpc.Core;
 
 namespace Colo.Simulation.Control;
 
-/// <summary>As the driver's PolledAgents: every node is asked each time, over the simulated network.</summary>
+/// <summary>Polls every agent over the simulated network.</summary>
 internal sealed class SimAgents(SimProcess process, string node, SimWorld world) : IAgents
 {
     private static readonly TimeSpan AnswerBound = TimeSpan.FromSeconds(1);
@@ -22,7 +22,8 @@ internal sealed class SimAgents(SimProcess process, string node, SimWorld world)
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         [.. (await Task.WhenAll(nodes.Select(n => LookAsync(uid, n, token)))).Select(s => world.Mutant.Change(s))];
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) => LookAsync(uid, nodes, token);
+    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        LookAsync(uid, nodes, token);
 
     public Contracts.Agent.AgentClient Client(string other) => calls.To(other);
 
@@ -32,7 +33,8 @@ internal sealed class SimAgents(SimProcess process, string node, SimWorld world)
         {
             StatusReply reply = await calls.CallAsync<StatusReply>(other, new StatusRequest { Uid = uid }, AnswerBound, token);
             heard[other] = (process.Time.GetTimestamp(), reply.Node.Stopping);
-            return new(other, TimeSpan.Zero, null, reply.Node, reply.Volumes.FirstOrDefault(v => v.Uid == uid)) { WasStopping = reply.Node.Stopping };
+            VolumeStatus? volume = reply.Volumes.FirstOrDefault(v => v.Uid == uid);
+            return new(other, TimeSpan.Zero, null, reply.Node, volume) { WasStopping = reply.Node.Stopping };
         }
         catch (RpcException)
         {

@@ -5,7 +5,7 @@ using Grpc.Core;
 
 namespace Colo.Simulation.Control;
 
-/// <summary>gRPC calls of one process to agents, over the simulated network: late, lost on the way there or back, refused by nobody.</summary>
+/// <summary>The gRPC calls of one process. Requests and replies may be delayed or lost, and requests may be repeated.</summary>
 internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
 {
     private static readonly TimeSpan CallBound = TimeSpan.FromSeconds(30);
@@ -33,12 +33,14 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
 
         if (request is not (StatusRequest or CheckpointRequest) && world.CallDice.Chance(world.RepeatsCalls))
         {
-            // Of a caller that asked again, or of a connection that was slow to give up: whenever it comes, nobody waits for its answer.
-            // (Two checkpoints are two.)
-            engine.After(world.CallDice.Between(TimeSpan.Zero, world.CallDice.Chance(0.3) ? TimeSpan.FromSeconds(20) : TimeSpan.FromSeconds(1)), Repeat);
+            // A retry or a slow connection delivers the call again. Checkpoints are excluded, because they are not idempotent.
+            engine.After(
+                world.CallDice.Between(TimeSpan.Zero, world.CallDice.Chance(0.3) ? TimeSpan.FromSeconds(20) : TimeSpan.FromSeconds(1)),
+                Repeat);
         }
 
-        engine.After(bound, () => from.Do(() => answer.TrySetException(new RpcException(new Status(StatusCode.DeadlineExceeded, "no answer")))));
+        engine.After(
+            bound, () => from.Do(() => answer.TrySetException(new RpcException(new Status(StatusCode.DeadlineExceeded, "no answer")))));
         try
         {
             return (T)await answer.Task.WaitAsync(token);
@@ -52,7 +54,7 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         {
             if (world.Machine(other) is { IsRunning: true, Agent: { } agent })
             {
-                world.Trace.Say($"{agent.Process} is called a second time: {request.GetType().Name}");
+                world.Trace.Log($"{agent.Process} is called a second time: {request.GetType().Name}");
                 world.Coverage.Count($"case:call repeated {request.GetType().Name}");
                 agent.Process.Do(() => world.Own(agent.Process, IgnoredAsync(agent)));
             }
@@ -66,7 +68,7 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
             }
             catch (RpcException)
             {
-                // Refused, and nobody hears it.
+                // No caller waits for this reply.
             }
         }
 
@@ -82,7 +84,7 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         {
             try
             {
-                // The server learns of a caller that has gone, as gRPC tells it.
+                // gRPC passes the caller's cancellation on to the server.
                 object reply = await agent.HandleAsync(request, token);
                 if (!agent.Process.IsDead)
                 {
@@ -96,17 +98,20 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         }
     }
 
-    /// <summary>The generated client, with the network below it.</summary>
+    /// <summary>The generated client on the simulated network.</summary>
     internal sealed class Client(SimCalls calls, string other) : Contracts.Agent.AgentClient
     {
-        public override AsyncUnaryCall<PrepareReply> PrepareAsync(PrepareRequest request, CallOptions options) => Call<PrepareReply>(request, options);
+        public override AsyncUnaryCall<PrepareReply> PrepareAsync(PrepareRequest request, CallOptions options) =>
+            Call<PrepareReply>(request, options);
 
-        public override AsyncUnaryCall<VolumeStatus> StartAsync(StartRequest request, CallOptions options) => Call<VolumeStatus>(request, options);
+        public override AsyncUnaryCall<VolumeStatus> StartAsync(StartRequest request, CallOptions options) =>
+            Call<VolumeStatus>(request, options);
 
         public override AsyncUnaryCall<CheckpointReply> CheckpointAsync(CheckpointRequest request, CallOptions options) =>
             Call<CheckpointReply>(request, options);
 
-        public override AsyncUnaryCall<VolumeStatus> StopAsync(StopRequest request, CallOptions options) => Call<VolumeStatus>(request, options);
+        public override AsyncUnaryCall<VolumeStatus> StopAsync(StopRequest request, CallOptions options) =>
+            Call<VolumeStatus>(request, options);
 
         public override AsyncUnaryCall<CheckPromotionReply> CheckPromotionAsync(CheckPromotionRequest request, CallOptions options) =>
             Call<CheckPromotionReply>(request, options);
@@ -117,13 +122,17 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         public override AsyncUnaryCall<VolumeStatus> DetachSecondaryAsync(DetachSecondaryRequest request, CallOptions options) =>
             Call<VolumeStatus>(request, options);
 
-        public override AsyncUnaryCall<ReleaseReply> ReleaseAsync(ReleaseRequest request, CallOptions options) => Call<ReleaseReply>(request, options);
+        public override AsyncUnaryCall<ReleaseReply> ReleaseAsync(ReleaseRequest request, CallOptions options) =>
+            Call<ReleaseReply>(request, options);
 
-        public override AsyncUnaryCall<DeleteReply> DeleteAsync(DeleteRequest request, CallOptions options) => Call<DeleteReply>(request, options);
+        public override AsyncUnaryCall<DeleteReply> DeleteAsync(DeleteRequest request, CallOptions options) =>
+            Call<DeleteReply>(request, options);
 
-        public override AsyncUnaryCall<VolumeStatus> VerifyAsync(VerifyRequest request, CallOptions options) => Call<VolumeStatus>(request, options);
+        public override AsyncUnaryCall<VolumeStatus> VerifyAsync(VerifyRequest request, CallOptions options) =>
+            Call<VolumeStatus>(request, options);
 
-        public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) => Call<StatusReply>(request, options);
+        public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) =>
+            Call<StatusReply>(request, options);
 
         private AsyncUnaryCall<T> Call<T>(object request, CallOptions options) => new(
             calls.CallAsync<T>(other, request, CallBound, options.CancellationToken),

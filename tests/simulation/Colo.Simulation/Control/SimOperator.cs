@@ -5,8 +5,9 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Control;
 
-/// <summary>The control plane of the volume: the real driver, reconciler and executor, round after round, as `coloctl local` runs them. It may be
-/// killed at any time; what replaces it knows only the record and the agents.</summary>
+/// <summary>
+/// Runs the real control loop for the volume. It may be killed at any time. Its successor knows only the record and the agents.
+/// </summary>
 internal sealed class SimOperator
 {
     public const string Node = "control";
@@ -33,7 +34,6 @@ internal sealed class SimOperator
 
     public string Message { get; private set; } = "";
 
-    /// <summary>What people ask for; outlives the process.</summary>
     public static SimOperator Start(SimWorld world)
     {
         SimOperator started = new(world);
@@ -48,13 +48,14 @@ internal sealed class SimOperator
         {
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
-            VolumeOutcome result = await driver.ReconcileAsync(new ReconcileRequest(volume, intent) { Candidates = world.Candidates }, CancellationToken.None);
+            VolumeOutcome result =
+                await driver.ReconcileAsync(new ReconcileRequest(volume, intent) { Candidates = world.Candidates }, CancellationToken.None);
             volume = volume with { Status = result.Status };
             if (result.Plan is { } plan)
             {
                 if (Situation != plan.Situation)
                 {
-                    world.Trace.Say($"{process.Name}: {plan.Situation}: {plan.Message}");
+                    world.Trace.Log($"{process.Name}: {plan.Situation}: {plan.Message}");
                 }
 
                 (Situation, Message) = (plan.Situation, plan.Message);
@@ -63,7 +64,7 @@ internal sealed class SimOperator
 
             foreach (ReconcileEvent happened in result.Events.Where(e => e.Failed || e.Kind != Situation.ToString()))
             {
-                world.Trace.Say($"{process.Name} {happened.Kind}: {happened.Message}");
+                world.Trace.Log($"{process.Name} {happened.Kind}: {happened.Message}");
                 if (!happened.Failed)
                 {
                     world.Coverage.Count($"action:{happened.Kind}");

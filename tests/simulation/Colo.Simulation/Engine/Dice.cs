@@ -1,13 +1,13 @@
 namespace Colo.Simulation.Engine;
 
-/// <summary>Random numbers of one purpose, from the seed alone (SplitMix64): what one purpose draws never changes what another gets.</summary>
+/// <summary>Seeded random numbers (SplitMix64). Each purpose has its own sequence, so its draws do not affect other purposes.</summary>
 internal sealed class Dice(ulong seed)
 {
     private ulong state = seed;
 
     public static Dice For(long seed, string purpose)
     {
-        // FNV-1a: the same in each process, unlike string.GetHashCode.
+        // FNV-1a gives the same hash in every process, unlike string.GetHashCode.
         ulong hash = 14695981039346656037;
         foreach (char letter in purpose)
         {

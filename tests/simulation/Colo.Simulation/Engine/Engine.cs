@@ -3,12 +3,10 @@ using System.Diagnostics.CodeAnalysis;
 namespace Colo.Simulation.Engine;
 
 /// <summary>
-/// The simulated clock and everything that is going to happen. Runs as one work item of a thread pool that has one thread: it puts itself
-/// at the end of the pool's queue until nothing else is in it, and only then lets the next event happen and the time go on. So all code
-/// of the product that the pool runs is run in one order, and time stands still meanwhile.
+/// The simulated clock and event queue. The engine is a work item in a thread pool with one thread. It requeues itself until the pool is
+/// idle, and only then advances the clock to the next event. So the product's code always runs in the same order.
 /// </summary>
-/// <remarks>Everything here belongs to whoever has the turn: the pool's thread, or the one <see cref="Fiber"/> that it has handed the turn to.
-/// No lock is needed, and none would help.</remarks>
+/// <remarks>No locks are needed, because only one thread runs at a time: the pool's thread or one <see cref="Fiber"/>.</remarks>
 internal sealed class Engine : IThreadPoolWorkItem
 {
     private readonly PriorityQueue<Action, (long At, long Sequence)> events = new();
@@ -24,7 +22,8 @@ internal sealed class Engine : IThreadPoolWorkItem
         ThreadPool.GetMaxThreads(out int workers, out _);
         if (workers != 1)
         {
-            throw new InvalidOperationException($"the pool has {workers} threads: nothing would be repeatable (see the project file)");
+            throw new InvalidOperationException(
+                $"the pool has {workers} threads: a repeatable run needs exactly one (see the project file)");
         }
 
         this.isOver = isOver;
@@ -37,14 +36,14 @@ internal sealed class Engine : IThreadPoolWorkItem
 
     public long Steps { get; private set; }
 
-    /// <summary>Ends when <c>isOver</c> says so, or nothing is left to happen; faults with what an event threw.</summary>
+    /// <summary>Runs until <c>isOver</c> returns true or no event is left. Rethrows the exception of an event.</summary>
     public Task RunAsync()
     {
         ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
         return ended.Task;
     }
 
-    /// <summary>Lets what is due now happen, and nothing later.</summary>
+    /// <summary>Runs the events that are due, without advancing the clock.</summary>
     public Task DrainAsync()
     {
         isDraining = true;
@@ -58,11 +57,13 @@ internal sealed class Engine : IThreadPoolWorkItem
 
     public void Soon(Action what) => After(TimeSpan.Zero, what);
 
-    /// <summary>A failed check, wherever it was found: ends the run.</summary>
+    /// <summary>Ends the run with this exception.</summary>
     public void Fail(Exception what) => fault ??= what;
 
-    /// <summary>Keeps an object of a dead process from the collector until the run ends. A PeriodicTimer that is collected ends its wait, and the
-    /// process would go on, on the collector's thread.</summary>
+    /// <summary>
+    /// Keeps an object of a dead process alive. The finalizer of a PeriodicTimer ends its wait, which would resume the dead process on the
+    /// finalizer thread.
+    /// </summary>
     public void Keep(object left) => kept.Add(left);
 
     public Task DelayAsync(TimeSpan delay)
@@ -72,7 +73,7 @@ internal sealed class Engine : IThreadPoolWorkItem
         return due.Task;
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "whatever an event throws is the run's result")]
+    [SuppressMessage("Design", "CA1031", Justification = "any exception fails the run")]
     void IThreadPoolWorkItem.Execute()
     {
         try

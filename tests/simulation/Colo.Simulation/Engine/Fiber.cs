@@ -3,8 +3,7 @@ using Colo.Nbd.Wire;
 namespace Colo.Simulation.Engine;
 
 /// <summary>
-/// A thread of the product (of an NBD connection) that runs only while it has the turn: the engine's event hands the turn over and waits
-/// until the fiber waits for something simulated, or ends.
+/// A thread of an NBD connection that runs only when the engine resumes it. The engine waits until the fiber blocks or ends.
 /// </summary>
 internal sealed class Fiber
 {
@@ -20,7 +19,7 @@ internal sealed class Fiber
 
     public bool HasEnded { get; private set; }
 
-    /// <summary>Of the thread that asks; null: the pool's.</summary>
+    /// <summary>The fiber of the calling thread. Null on the pool's thread.</summary>
     public static Fiber? Current => current;
 
     public static Fiber Start(SimProcess owner, string name, Action run)
@@ -31,8 +30,8 @@ internal sealed class Fiber
         return fiber;
     }
 
-    /// <summary>Gives the turn back; returns when <see cref="ResumeSoon"/> was called since.</summary>
-    /// <exception cref="ProcessKilledException">its process is dead: nothing that it does has an effect any more.</exception>
+    /// <summary>Yields to the engine until <see cref="ResumeSoon"/> is called.</summary>
+    /// <exception cref="ProcessKilledException">The process was killed.</exception>
     public void Wait()
     {
         engines.Release();
@@ -48,7 +47,7 @@ internal sealed class Fiber
         }
     }
 
-    /// <summary>As an event of now; several before it comes are one.</summary>
+    /// <summary>Schedules the fiber at the current time. Repeated calls resume it once.</summary>
     public void ResumeSoon()
     {
         if (resumes || HasEnded)
@@ -85,7 +84,7 @@ internal sealed class Fiber
         }
         catch (ProcessKilledException)
         {
-            // Which is how it ends.
+            // The threads of a killed process end this way.
         }
 
         HasEnded = true;
@@ -94,10 +93,9 @@ internal sealed class Fiber
     }
 }
 
-/// <summary>Ends the threads of a process that was killed. An IOException, so that the product's code lets it pass as one more failure.</summary>
+/// <summary>Unwinds the threads of a killed process. It is an IOException, so the product treats it as an I/O error.</summary>
 internal sealed class ProcessKilledException() : IOException("the process was killed");
 
-/// <summary>The threads of one simulated process.</summary>
 internal sealed class SimThreads(SimProcess process) : ConnectionThreads
 {
     private readonly Dictionary<object, List<Fiber>> waiting = new(ReferenceEqualityComparer.Instance);
@@ -106,7 +104,7 @@ internal sealed class SimThreads(SimProcess process) : ConnectionThreads
 
     public override void Wait(object gate)
     {
-        Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("the pool's thread waits: it would wait for ever");
+        Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("the pool's thread must not block");
         if (!waiting.TryGetValue(gate, out List<Fiber>? fibers))
         {
             waiting[gate] = fibers = [];

@@ -1,8 +1,7 @@
 namespace Colo.Simulation.Engine;
 
 /// <summary>
-/// One life of a process. Everything that the product is handed belongs to one, and stops having any effect when it is killed: what it
-/// waits for never comes, what it sends goes nowhere, its timers never fire; its threads end. Its objects are left to the collector.
+/// A simulated process. After it is killed, its waits never complete, its messages are dropped, its timers do not fire and its threads end.
 /// </summary>
 internal sealed class SimProcess
 {
@@ -22,13 +21,13 @@ internal sealed class SimProcess
 
     public bool IsDead { get; private set; }
 
-    /// <summary>Stopped (SIGSTOP, a hung hypervisor): its timers and what arrives wait.</summary>
+    /// <summary>The process is stopped, as by SIGSTOP. Its timers and incoming messages are deferred.</summary>
     public bool IsPaused { get; private set; }
 
-    /// <summary>When its last pause ended; zero: it had none.</summary>
+    /// <summary>When the last pause ended. Zero if there was none.</summary>
     public TimeSpan ContinuedAt { get; private set; }
 
-    /// <summary>When a read of the record last got no answer, when the process last went on after a pause, or when its primary lost its secondary.</summary>
+    /// <summary>Time of the last arbiter timeout, end of a pause, or loss of the secondary.</summary>
     public TimeSpan UninformedUntil { get; set; }
 
     public SimThreads Threads { get; }
@@ -43,7 +42,7 @@ internal sealed class SimProcess
 
     public void WhenKilled(Action what) => whenKilled.Add(what);
 
-    /// <summary>Something that the world does to this process: at once, or when it goes on; never, when it is dead.</summary>
+    /// <summary>Runs an action in this process. It is deferred if the process is paused, and dropped if the process is dead.</summary>
     public void Do(Action what)
     {
         if (IsDead)

@@ -1,16 +1,16 @@
 namespace Colo.Simulation.Engine;
 
-/// <summary>The clock of one process: the engine's, with a wall clock that faults may move. Timers end with the process.</summary>
+/// <summary>The clock of one process. Its timers end with the process.</summary>
 internal sealed class SimTime(SimProcess process) : TimeProvider
 {
     private static readonly DateTimeOffset Beginning = new(2030, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
-    /// <summary>The wall clock is off by so much; the monotonic one never is.</summary>
+    /// <summary>Offset of the wall clock. The monotonic clock is not affected.</summary>
     public TimeSpan Skew { get; set; }
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
 
-    // One and not zero at the beginning: some code takes zero for "never".
+    // Starts at one, because some code uses zero for "never".
     public override long GetTimestamp() => process.Engine.Now + 1;
 
     public override DateTimeOffset GetUtcNow() => Beginning + process.Engine.Elapsed + Skew;
@@ -22,7 +22,7 @@ internal sealed class SimTime(SimProcess process) : TimeProvider
         return timer;
     }
 
-    /// <summary>Never ends for a process that is dead by then.</summary>
+    /// <summary>Never completes if the process dies first.</summary>
     public Task DelayAsync(TimeSpan delay)
     {
         TaskCompletionSource due = new();
@@ -71,7 +71,7 @@ internal sealed class SimTime(SimProcess process) : TimeProvider
                 process.Engine.After(period, () => Fire(mine, period));
             }
 
-            // On the pool, as the system's timers do: the callback may do what it likes.
+            // The callback runs on the thread pool, as with a system timer.
             process.Do(() => ThreadPool.UnsafeQueueUserWorkItem(
                 static due => due.Run(), new Due(this, mine), preferLocal: false));
         }

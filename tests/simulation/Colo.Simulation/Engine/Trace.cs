@@ -3,21 +3,18 @@ using System.Text;
 
 namespace Colo.Simulation.Engine;
 
-/// <summary>What happened, line by line: a hash of all of it, which is the same for the same seed, and the last lines for people.</summary>
+/// <summary>The log of a run. It keeps the last lines and a hash of all lines. The same seed gives the same hash.</summary>
 internal sealed class Trace(Engine engine, int keep, TextWriter? live) : IDisposable
 {
     private readonly IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
     private readonly Queue<string> last = new();
 
-    public long Lines { get; private set; }
-
     public IReadOnlyCollection<string> Last => last;
 
-    public void Say(string line)
+    public void Log(string line)
     {
         string text = FormattableString.Invariant($"{engine.Elapsed.TotalSeconds,11:F6} {line}");
         hash.AppendData(Encoding.UTF8.GetBytes(text));
-        Lines++;
         last.Enqueue(text);
         if (last.Count > keep)
         {

@@ -3,7 +3,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>What is under way when a fault takes the primary away, or a person asks for another one.</summary>
+/// <summary>Finds the operations that a failover interrupts.</summary>
 internal static class FailoverPhases
 {
     public static IReadOnlyList<string> WantedBy(SimWorld world, Fault fault, Machine machine, Machine other)
@@ -19,19 +19,21 @@ internal static class FailoverPhases
             FaultKind.FailoverAsked or FaultKind.SwitchoverAsked or FaultKind.BothDownStaleFirst => true,
             FaultKind.AgentsKilled or FaultKind.PowerLostOnBoth => machine == primary || other == primary,
             FaultKind.AgentKilled or FaultKind.AgentRestarted or FaultKind.PowerLost or FaultKind.Paused or FaultKind.NodeCutOff
-                or FaultKind.DiskSetBack or FaultKind.DiskRestored or FaultKind.StateRots or FaultKind.LineageRots => machine == primary,
+                or FaultKind.DiskRolledBack or FaultKind.DiskRestored or FaultKind.StateRots or FaultKind.LineageRots => machine == primary,
             _ => false,
         };
         return !isWanted || !primary.IsRunning ? [] : [.. Of(world, primary, record.Term)];
     }
 
-    /// <summary>Under way on the primary that the record names.</summary>
+    /// <summary>The operations that are running on the current primary.</summary>
     public static IEnumerable<string> Of(SimWorld world) =>
-        world.Arbiter.Record is { } record && world.Machine(record.Primary) is { IsRunning: true } primary ? Of(world, primary, record.Term) : [];
+        world.Arbiter.Record is { } record && world.Machine(record.Primary) is { IsRunning: true } primary
+            ? Of(world, primary, record.Term)
+            : [];
 
     private static IEnumerable<string> Of(SimWorld world, Machine primary, long term)
     {
-        if (world.Checkpoints.IsUnderWay(primary))
+        if (world.Checkpoints.IsRunning(primary))
         {
             yield return "checkpoint";
         }
@@ -49,7 +51,7 @@ internal static class FailoverPhases
             }
         }
 
-        if (term > world.Lives.Term)
+        if (term > world.Promotions.Term)
         {
             yield return "failover";
         }

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Colo.Simulation.Faults;
 
 internal enum FaultKind
@@ -8,11 +10,11 @@ internal enum FaultKind
     PowerLost,
     PowerLostOnBoth,
 
-    /// <summary>The secondary, then, when it misses writes, the primary too; and the secondary comes back alone.</summary>
+    /// <summary>The secondary goes down and becomes stale. Then the primary goes down, and the secondary returns first.</summary>
     BothDownStaleFirst,
     Paused,
 
-    /// <summary>The primary goes at the moment when the next such thing is under way.</summary>
+    /// <summary>The primary fails during the next operation of this kind.</summary>
     FailoverDuringCheckpoint,
     FailoverDuringResync,
     FailoverDuringCommit,
@@ -24,24 +26,24 @@ internal enum FaultKind
     ControlCutOff,
     ConnectionsBroken,
 
-    /// <summary>The present connections lose what they send for a while; new ones and keepalives pass.</summary>
+    /// <summary>The data of existing connections is delayed. New connections and keepalives pass.</summary>
     FlowHeldBack,
     NetworkSlow,
     ArbiterDown,
     ArbiterLosesAnswers,
     ArbiterSlow,
 
-    /// <summary>The record is gone from the status of its object, or an old copy of it was restored.</summary>
+    /// <summary>The record disappears from the object's status.</summary>
     RecordLost,
     RecordRestored,
 
     /// <summary>An update of the record arrives seconds late, after the agent that sent it has restarted.</summary>
     UpdateArrivesLate,
 
-    /// <summary>The VM dies and its agent lives; the next VM boots at once.</summary>
+    /// <summary>The VM dies while its agent keeps running. The next VM boots at once.</summary>
     GuestKilled,
 
-    /// <summary>The same, while its connection fails: what it had written arrives when the next one has begun.</summary>
+    /// <summary>The VM dies while its packets are delayed. They arrive after the next VM has started.</summary>
     GuestKilledWhileCutOff,
     ReadsFail,
     WritesFail,
@@ -52,28 +54,30 @@ internal enum FaultKind
     DiskHangs,
 
     /// <summary>Only the replica's disk does not answer. The pool's probe and its small files do.</summary>
-    DiskHangsAlone,
+    OnlyDiskFileHangs,
     SectorsUnreadable,
 
     /// <summary>A writeback fails on the primary and the pages are evicted, so reads return the older content.</summary>
     WritebackFails,
 
-    /// <summary>A whole file system, to a moment when the machine was off.</summary>
-    DiskSetBack,
+    /// <summary>The whole file system is rolled back to an offline snapshot.</summary>
+    DiskRolledBack,
 
-    /// <summary>From a backup, as other files.</summary>
+    /// <summary>The disk file is replaced with a copy from a backup.</summary>
     DiskRestored,
 
-    /// <summary>Under the replica's name lies what no replica of this volume has ever held.</summary>
+    /// <summary>The disk is replaced with that of another volume.</summary>
     DiskForeign,
 
-    /// <summary>The agent starts without its pool: the directory is there and empty. Later the pool is mounted over what was created meanwhile.</summary>
+    /// <summary>The agent starts with an empty pool directory. Later the pool is mounted over it.</summary>
     PoolMissing,
 
-    /// <summary>The pool loses its device for a moment and with it what was not flushed. It is mounted again, and the agent restarted. The machine goes on.</summary>
+    /// <summary>The pool's device disappears briefly and loses unflushed writes. The agent restarts, but the machine does not.</summary>
     PoolRemounted,
 
-    /// <summary>The agent starts without its pool, and a new copy has been completed in the empty directory. The old one is mounted over it while the primary is away.</summary>
+    /// <summary>
+    /// A new copy is built in an empty pool directory. Then the primary fails, and the old pool is mounted over the new copy.
+    /// </summary>
     PoolReturnsOverNewCopy,
 
     StateRots,
@@ -84,15 +88,14 @@ internal enum FaultKind
     ClockJumps,
     OperatorKilled,
 
-    /// <summary>A leader stops for a while. Its successor acts, and then it wakes up and goes on for a moment.</summary>
+    /// <summary>The leader is paused and a new one takes over. Then the former leader runs again for a moment.</summary>
     OperatorPaused,
     CallsRepeated,
 
-    /// <summary>The second copy moves to a third node, the former one is deleted, and it moves back. Then the same call to delete it arrives once more,
-    /// from a leader that was paused.</summary>
+    /// <summary>The secondary moves to a third node and back. Then the call that deleted its first copy arrives again.</summary>
     DeleteArrivesLate,
 
-    /// <summary>Its node goes away and shall hold no replica; the second copy moves to a third one, and then it comes back.</summary>
+    /// <summary>The secondary's node goes down and is excluded. It returns after the secondary has moved to a third node.</summary>
     SecondaryReplaced,
     SwitchoverAsked,
     FailoverAsked,
@@ -104,25 +107,26 @@ internal enum FaultKind
     /// <summary>Sectors of the secondary's disk change silently.</summary>
     SecondaryRots,
 
-    /// <summary>The primary serves alone and cannot be reached. A person accepts the loss of what it alone has.</summary>
+    /// <summary>The primary is degraded and unreachable. The user forces a failover and accepts data loss.</summary>
     ForcedOverUnreachable,
 
-    /// <summary>The same during a resync: the secondary goes back to what it held before.</summary>
+    /// <summary>A forced failover during a resync. The secondary returns to its content from before the resync.</summary>
     ForcedDuringResync,
 
-    /// <summary>The same with an old copy of the record.</summary>
+    /// <summary>A forced failover after an old record was restored.</summary>
     ForcedOverOldRecord,
 }
 
-/// <summary>One thing that goes wrong (or that a person asks for), and when: at a time, or shortly after something has happened for the n-th
-/// time.</summary>
+/// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>
 internal sealed record Fault(int Number, FaultKind Kind, string Node, TimeSpan At, TimeSpan Lasts, double Chance)
 {
-    /// <summary>A line of the coverage table; null: at <see cref="At"/>, otherwise so long after it.</summary>
+    /// <summary>The coverage event that <see cref="At"/> is relative to. Null means the start of the run.</summary>
     public string? After { get; init; }
 
     public int Nth { get; init; } = 1;
 
-    public override string ToString() => FormattableString.Invariant(
-        $"#{Number} {Kind} {Node} {(After is null ? "at" : $"after {After} ({Nth}) +")} {At.TotalSeconds:F3} s for {Lasts.TotalSeconds:F3} s, {Chance:F2}");
+    public override string ToString() => string.Create(
+        CultureInfo.InvariantCulture,
+        $"#{Number} {Kind} {Node} {(After is null ? "at" : $"after {After} ({Nth}) +")} {At.TotalSeconds:F3} s for "
+        + $"{Lasts.TotalSeconds:F3} s, {Chance:F2}");
 }

@@ -6,7 +6,7 @@ using Grpc.Core;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>Faults of what a machine stores (its pool, its disk and its map), and of its guest.</summary>
+/// <summary>Faults of a machine's storage and of its guest.</summary>
 internal sealed partial class Injector
 {
     private Action ReturnOverNewCopy(Fault fault, Machine secondary)
@@ -14,9 +14,9 @@ internal sealed partial class Injector
         power.Kill(secondary);
         unmounted[secondary] = secondary.Unmount();
         power.StartAgent(secondary);
-        When(() => IsNewCopyInSync(secondary), TimeSpan.FromSeconds(40), isSo =>
+        When(() => IsNewCopyInSync(secondary), TimeSpan.FromSeconds(40), isMet =>
         {
-            if (isSo)
+            if (isMet)
             {
                 Machine primary = world.Machine(world.Arbiter.Record!.Primary);
                 power.Kill(primary);
@@ -24,7 +24,7 @@ internal sealed partial class Injector
                 world.Coverage.Count("case:an old copy returns over a new one");
             }
 
-            Mount(secondary, evenIfCountedOn: isSo);
+            Mount(secondary, evenIfReliedOn: isMet);
         });
         return Nothing;
     }
@@ -32,12 +32,12 @@ internal sealed partial class Injector
     private bool IsNewCopyInSync(Machine secondary) =>
         secondary is { IsRunning: true, State: not null } && IsInSync(secondary) && world.Machine(world.Arbiter.Record!.Primary).IsRunning;
 
-    /// <summary>Unless the volume relies on what was created in the empty directory meanwhile.</summary>
-    private void Mount(Machine machine) => Mount(machine, evenIfCountedOn: false);
+    /// <summary>Mounts the pool again, unless the volume now relies on the copy in the directory below it.</summary>
+    private void Mount(Machine machine) => Mount(machine, evenIfReliedOn: false);
 
-    private void Mount(Machine machine, bool evenIfCountedOn)
+    private void Mount(Machine machine, bool evenIfReliedOn)
     {
-        if (unmounted.Remove(machine, out Pool? pool) && (evenIfCountedOn || machine.State is null || !evidence.IsCountedOn(machine)))
+        if (unmounted.Remove(machine, out Pool? pool) && (evenIfReliedOn || machine.State is null || !damage.IsReliedOn(machine)))
         {
             if (machine.IsRunning)
             {
@@ -51,32 +51,35 @@ internal sealed partial class Injector
         }
     }
 
-    /// <summary>While its writes wait for the arbiter, which has to record that the secondary is lost. The next guest writes to the same blocks, as
-    /// one that replays its journal.</summary>
+    /// <summary>
+    /// Kills the guest while its writes wait for the arbiter. The next guest writes to the same blocks, as in a journal replay.
+    /// </summary>
     private Action KillGuest(Machine primary)
     {
         Guest guest = world.Guests.Single(g => g.Node == primary.Node);
         world.Arbiter.IsDown = true;
         world.Network.Break(primary.Node, world.PeerOf(primary).Node);
-        world.Engine.After(TimeSpan.FromMilliseconds(200), guest.WriteMuch);
+        world.Engine.After(TimeSpan.FromMilliseconds(200), guest.WriteBurst);
         world.Engine.After(TimeSpan.FromMilliseconds(400), () => world.Network.Break(primary.Node, primary.Node));
-        world.Engine.After(TimeSpan.FromMilliseconds(1000), guest.WriteMuch);
+        world.Engine.After(TimeSpan.FromMilliseconds(1000), guest.WriteBurst);
         return () => world.Engine.After(TimeSpan.FromMilliseconds(1200), () => world.Arbiter.IsDown = false);
     }
 
-    /// <summary>Its network fails, and it is killed. When the next guest is at work, the network delivers what the dead one had sent.</summary>
+    /// <summary>Kills the guest while its packets are delayed, and delivers them when the next guest is running.</summary>
     private Action KillCutOffGuest(Machine primary)
     {
         Guest guest = world.Guests.Single(g => g.Node == primary.Node);
         (Action kill, Action deliver) = world.Network.HoldBackAll(guest.Process);
-        guest.WriteMuch();
+        guest.WriteBurst();
         world.Engine.After(TimeSpan.FromMilliseconds(200), kill);
-        world.Engine.After(TimeSpan.FromMilliseconds(800), guest.WriteMuch);
+        world.Engine.After(TimeSpan.FromMilliseconds(800), guest.WriteBurst);
         return () => world.Engine.After(TimeSpan.FromMilliseconds(1000), deliver);
     }
 
-    /// <summary>Only what a primary alone has marked depends on its map: so the other copy is away, until the map has rotted. Its agent alone: a
-    /// machine that goes down makes every hot extent suspect, which hides what the map has lost.</summary>
+    /// <summary>
+    /// Corrupts the map of a degraded primary. Only agents are killed. A power loss would cause a copy of all hot extents, which would hide
+    /// the lost bits.
+    /// </summary>
     private Action RotMapInUse(Fault fault, Machine primary, Machine secondary)
     {
         power.Kill(secondary);
@@ -87,7 +90,7 @@ internal sealed partial class Injector
                 if (!isOver && primary.IsRunning && primary.Lineage is not null)
                 {
                     power.Kill(primary);
-                    evidence.Rot(FaultKind.MapRots, primary, dice);
+                    damage.Rot(FaultKind.MapRots, primary, dice);
                     power.StartAgent(primary);
                 }
 
@@ -97,8 +100,8 @@ internal sealed partial class Injector
         return Nothing;
     }
 
-    /// <summary>Off and on, and a backup in between; later off again, and the backup is put back before it is on.</summary>
-    private Action SetBack(Fault fault, Machine machine)
+    /// <summary>Takes an offline backup, and restores it when the fault ends.</summary>
+    private Action RollBack(Fault fault, Machine machine)
     {
         power.Off(machine);
         Backup? old = machine.BackUp();
@@ -106,8 +109,8 @@ internal sealed partial class Injector
         world.Engine.After(TimeSpan.FromSeconds(fault.Chance), () => power.On(machine));
         return () =>
         {
-            // What it was attached as since is what tells the copy from the newest; nobody claims to know more of a moment in between.
-            bool hasMoved = old is not null && machine.IsUp && !evidence.IsOnlyCopy(machine) && machine.Attaches > attachesThen;
+            // The product can recognize a backup only if the replica was attached again since.
+            bool hasMoved = old is not null && machine.IsUp && !damage.IsOnlyCopy(machine) && machine.Attaches > attachesThen;
             if (hasMoved)
             {
                 Replaced(fault, machine, () => machine.PutBack(old!))();
@@ -115,17 +118,17 @@ internal sealed partial class Injector
         };
     }
 
-    /// <summary>Takes a while: until the record counts on this machine no more.</summary>
+    /// <summary>Powers the machine off, and replaces its disk when the record no longer relies on it.</summary>
     private Action Replaced(Fault fault, Machine machine, Action replace)
     {
         power.Off(machine);
-        world.Engine.After(Handwork, () => When(() => !evidence.IsCountedOn(machine), TimeSpan.FromSeconds(20), isSo =>
+        world.Engine.After(DiskReplacementTime, () => When(() => !damage.IsReliedOn(machine), TimeSpan.FromSeconds(20), isMet =>
         {
-            if (isSo && !machine.IsUp)
+            if (isMet && !machine.IsUp)
             {
                 replace();
                 world.Forced.Remounted(machine);
-                world.Trace.Say($"{machine.Node} has another disk: {fault.Kind}");
+                world.Trace.Log($"{machine.Node} has another disk: {fault.Kind}");
                 world.Coverage.Count($"case:{fault.Kind}");
             }
 
@@ -153,10 +156,10 @@ internal sealed partial class Injector
 
     private Action DeleteLate(Fault fault, Machine secondary)
     {
-        TimeSpan patience = TimeSpan.FromSeconds(30);
+        TimeSpan timeout = TimeSpan.FromSeconds(30);
         secondary.LastDelete = null;
         MoveAway(fault, secondary);
-        When(() => secondary.LastDelete is not null && world.Excluded.Count == 0, patience, isDeleted =>
+        When(() => secondary.LastDelete is not null && world.Excluded.Count == 0, timeout, isDeleted =>
         {
             if (!isDeleted || world.Arbiter.Record is not { Secondary.Length: > 0 } moved || moved.Secondary == secondary.Node)
             {
@@ -164,7 +167,7 @@ internal sealed partial class Injector
             }
 
             MoveAway(fault, world.Machine(moved.Secondary));
-            When(() => secondary.IsRunning && IsInSync(secondary), patience, isBack =>
+            When(() => secondary.IsRunning && IsInSync(secondary), timeout, isBack =>
             {
                 if (isBack)
                 {
@@ -187,7 +190,7 @@ internal sealed partial class Injector
         }
         catch (RpcException)
         {
-            // Refused, as it should be.
+            // The agent is expected to reject the call.
         }
     }
 }

@@ -16,7 +16,8 @@ internal sealed partial class Injector
     /// <summary>Causes a resync and delays one of its record updates. The primary's agent restarts before the update arrives.</summary>
     private Action DelayUpdate(Fault fault, Machine primary)
     {
-        SecondaryState wanted = updateDice.Pick([SecondaryState.InSync, SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing]);
+        SecondaryState wanted =
+            updateDice.Pick([SecondaryState.InSync, SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing]);
         world.Arbiter.DelayOfUpdate = (node, expected, next) =>
         {
             if (isOver || node != primary.Node || next.SecondaryState != wanted || expected.SecondaryState == wanted)
@@ -49,7 +50,7 @@ internal sealed partial class Injector
     {
         Guest guest = world.Guests.Single(g => g.Node == primary.Node);
         guest.IsPaused = true;
-        guest.WriteMuch();
+        guest.WriteBurst();
         world.Engine.After(TimeSpan.FromMilliseconds(200), () =>
         {
             if (isOver || !guest.IsIdle || !IsProtected(primary) || primary.OpenDisk is not { } disk)
@@ -60,7 +61,7 @@ internal sealed partial class Injector
 
             // Without a secondary in sync the writes would be lost, whatever the product does.
             disk.FailWriteback(() => world.Arbiter.Record is { SecondaryState: SecondaryState.InSync });
-            world.Trace.Say($"a writeback fails on {primary.Node}");
+            world.Trace.Log($"a writeback fails on {primary.Node}");
             if (writebackDice.Chance(0.5))
             {
                 Ask(i => i with { Verify = $"verify {fault.Number}" });
@@ -83,7 +84,7 @@ internal sealed partial class Injector
                     world.Engine.After(fault.Lasts, Cut((SimOperator.Node, SimArbiter.Node)));
                 }
 
-                world.Engine.After(fault.Lasts, () => OpenAnew(primary));
+                world.Engine.After(fault.Lasts, () => RestartAfterFailedFlush(primary));
             });
         });
         return Nothing;

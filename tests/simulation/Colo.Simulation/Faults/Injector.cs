@@ -7,17 +7,17 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>Makes the faults of a schedule happen, ends each in its time, and in the end all of them.</summary>
+/// <summary>Starts and ends the faults of a schedule.</summary>
 internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> schedule)
 {
-    /// <summary>Nobody exchanges a disk in less: whatever was on its way to the record has arrived by then.</summary>
-    private static readonly TimeSpan Handwork = TimeSpan.FromSeconds(12);
+    /// <summary>Minimum time to replace a disk. Every record update in flight has arrived by then.</summary>
+    private static readonly TimeSpan DiskReplacementTime = TimeSpan.FromSeconds(12);
 
     private readonly Dice dice = world.NewDice("injector");
     private readonly List<Fault> waiting = [.. schedule.Where(f => f.After is not null)];
-    private readonly List<(string Phase, Fault Fault)> lurking = [];
+    private readonly List<(string Phase, Fault Fault)> awaitingPhase = [];
     private readonly Power power = new(world);
-    private readonly Evidence evidence = new(world);
+    private readonly FileDamage damage = new(world);
     private readonly List<SimProcess> formerLeaders = [];
     private readonly Dictionary<Machine, Pool> unmounted = [];
     private bool isOver;
@@ -32,7 +32,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Coverage.Counted = Happened;
     }
 
-    /// <summary>From now on nothing goes wrong, and everything that did is mended.</summary>
+    /// <summary>Ends all faults and injects no more.</summary>
     public void End()
     {
         isOver = true;
@@ -41,7 +41,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         unmounted.Keys.ToList().ForEach(Mount);
         foreach (Machine machine in world.Machines)
         {
-            Mend(machine);
+            Repair(machine);
         }
 
         foreach (string one in Nodes())
@@ -64,10 +64,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
 
     private IEnumerable<string> Nodes() => [.. world.Machines.Select(m => m.Node), SimArbiter.Node, SimOperator.Node];
 
-    private void Mend(Machine machine)
+    private void Repair(Machine machine)
     {
         world.Verifies.Heal(machine);
-        OpenAnew(machine);
+        RestartAfterFailedFlush(machine);
         machine.Disk.Clear();
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
@@ -94,8 +94,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         }
     }
 
-    /// <summary>Whoever is told of flushes that fail for ever has the agent restarted.</summary>
-    private void OpenAnew(Machine machine)
+    /// <summary>Restarts the agent after a failed flush, as an administrator would.</summary>
+    private void RestartAfterFailedFlush(Machine machine)
     {
         if (machine is { IsRunning: true, Disk.HasFailedFlush: true })
         {
@@ -108,12 +108,14 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
 
     private void Happened(string what, long count)
     {
-        foreach ((string Phase, Fault Fault) one in lurking.Count == 0 ? [] : lurking.ToArray())
+        foreach ((string Phase, Fault Fault) one in awaitingPhase.Count == 0 ? [] : awaitingPhase.ToArray())
         {
             if (FailoverPhases.Of(world).Contains(one.Phase))
             {
-                lurking.Remove(one);
-                world.Engine.After(dice.Chance(0.5) ? TimeSpan.Zero : dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(2)), () => TakePrimary(one.Phase, one.Fault));
+                awaitingPhase.Remove(one);
+                world.Engine.After(
+                    dice.Chance(0.5) ? TimeSpan.Zero : dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(2)),
+                    () => FailPrimary(one.Phase, one.Fault));
             }
         }
 
@@ -133,24 +135,24 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
 
         Machine machine = world.Machine(fault.Node);
         Machine other = world.PeerOf(machine);
-        world.Trace.Say($"FAULT {fault}");
+        world.Trace.Log($"FAULT {fault}");
         IReadOnlyList<string> during = FailoverPhases.WantedBy(world, fault, machine, other);
         if (Begin(fault, machine, other) is { } end)
         {
             world.Coverage.Count($"fault:{fault.Kind}");
-            CountWhatItMeets(during);
+            CountInterrupted(during);
             world.Engine.After(fault.Lasts, () =>
             {
                 if (!isOver)
                 {
-                    world.Trace.Say($"fault #{fault.Number} {fault.Kind} ends");
+                    world.Trace.Log($"fault #{fault.Number} {fault.Kind} ends");
                     end();
                 }
             });
         }
     }
 
-    private void CountWhatItMeets(IReadOnlyList<string> phases)
+    private void CountInterrupted(IReadOnlyList<string> phases)
     {
         foreach (string phase in phases)
         {
@@ -158,21 +160,21 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         }
     }
 
-    /// <summary>When it is so, or has not become so for long; not at all, when there are no faults any more.</summary>
-    private void When(Func<bool> isSo, TimeSpan patience, Action<bool> what)
+    /// <summary>Runs the action when the condition holds or the wait times out. Does nothing after <see cref="End"/>.</summary>
+    private void When(Func<bool> isMet, TimeSpan timeout, Action<bool> what)
     {
         TimeSpan pause = TimeSpan.FromMilliseconds(100);
-        if (!isOver && (isSo() || patience <= TimeSpan.Zero))
+        if (!isOver && (isMet() || timeout <= TimeSpan.Zero))
         {
-            what(isSo());
+            what(isMet());
         }
         else if (!isOver)
         {
-            world.Engine.After(pause, () => When(isSo, patience - pause, what));
+            world.Engine.After(pause, () => When(isMet, timeout - pause, what));
         }
     }
 
-    /// <returns>How it is ended; null: it could not begin.</returns>
+    /// <returns>The action that ends the fault, or null if the fault does not apply now.</returns>
     private Action? Begin(Fault fault, Machine machine, Machine other)
     {
         DiskFaults disk = machine.Disk;
@@ -191,7 +193,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 };
             case FaultKind.AgentRestarted when machine.IsRunning && !machine.Process!.IsPaused:
                 SimAgent ending = machine.Agent!;
-                world.Own(ending.Process, ending.EndInOrderAsync());
+                world.Own(ending.Process, ending.ShutDownAsync());
                 return () =>
                 {
                     if (machine.Agent == ending && machine.IsRunning)
@@ -223,14 +225,15 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 paused.Pause();
                 return paused.Continue;
             case FaultKind.FailoverDuringCheckpoint:
-                return Lurk("checkpoint", fault, i => i with { Checkpoint = true });
+                return InjectDuring("checkpoint", fault, i => i with { Checkpoint = true });
             case FaultKind.FailoverDuringResync:
                 world.Network.Break(machine.Node, other.Node);
-                return Lurk("resync", fault, i => i);
+                return InjectDuring("resync", fault, i => i);
             case FaultKind.FailoverDuringCommit when world.Profile.CheckpointInterval is not null && world.Arbiter.Record is { } committed:
-                return Lurk("commit", fault, i => i with { Failover = new FailoverRequest(committed.Term, RecoveryPoint.LastCheckpoint) });
+                return InjectDuring(
+                    "commit", fault, i => i with { Failover = new FailoverRequest(committed.Term, RecoveryPoint.LastCheckpoint) });
             case FaultKind.FailoverDuringFailover when world.Arbiter.Record is { } promoted:
-                return Lurk("failover", fault, i => i with { Failover = new FailoverRequest(promoted.Term) });
+                return InjectDuring("failover", fault, i => i with { Failover = new FailoverRequest(promoted.Term) });
             case FaultKind.PeersCut:
                 return Cut((machine.Node, other.Node), (other.Node, machine.Node));
             case FaultKind.PeersCutOneWay:
@@ -263,8 +266,9 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.RecordLost when world.Arbiter.Record is not null:
                 world.Arbiter.Lose();
                 return Nothing;
-            // If the newest primary hangs, the old record cannot be recognised. See "Runs" in the README.
-            case FaultKind.RecordRestored when world.Arbiter.Record is { } newest && world.Machine(newest.Primary).Process?.IsPaused != true:
+            // If the newest primary hangs, the old record cannot be recognised. See "Limits" in the README.
+            case FaultKind.RecordRestored
+                when world.Arbiter.Record is { } newest && world.Machine(newest.Primary).Process?.IsPaused != true:
                 world.Arbiter.Restore(dice);
                 return Nothing;
             case FaultKind.GuestKilled when world.Arbiter.Record is { } served:
@@ -286,7 +290,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return () =>
                 {
                     disk.FlushFails = 0;
-                    OpenAnew(machine);
+                    RestartAfterFailedFlush(machine);
                 };
             case FaultKind.DiskFull:
                 disk.IsFull = fault.Chance;
@@ -300,35 +304,40 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.DiskHangs:
                 disk.Hangs = true;
                 return () => Unhang(machine);
-            case FaultKind.DiskHangsAlone:
-                (disk.Hangs, disk.IsProbeWell) = (true, true);
+            case FaultKind.OnlyDiskFileHangs:
+                (disk.Hangs, disk.ProbeResponds) = (true, true);
                 return () => Unhang(machine);
             case FaultKind.SectorsUnreadable when machine.Medium is { } medium:
                 int bad = dice.Below(medium.Sectors - 8);
-                Enumerable.Range(bad, 1 + dice.Below(8)).ToList().ForEach(medium.Spoil);
+                Enumerable.Range(bad, 1 + dice.Below(8)).ToList().ForEach(medium.MakeUnreadable);
                 return Nothing;
-            case FaultKind.DiskSetBack when machine.IsUp:
-                return SetBack(fault, machine);
-            case FaultKind.DiskRestored or FaultKind.DiskForeign when machine.IsUp && !evidence.IsOnlyCopy(machine) && machine.State is not null && machine.Medium is not null:
-                return Replaced(fault, machine, fault.Kind == FaultKind.DiskRestored ? () => evidence.Restore(machine) : () => evidence.BecomeForeign(machine));
+            case FaultKind.DiskRolledBack when machine.IsUp:
+                return RollBack(fault, machine);
+            case FaultKind.DiskRestored or FaultKind.DiskForeign
+                when machine.IsUp && !damage.IsOnlyCopy(machine) && machine.State is not null && machine.Medium is not null:
+                return Replaced(
+                    fault, machine,
+                    fault.Kind == FaultKind.DiskRestored ? () => damage.Restore(machine) : () => damage.BecomeForeign(machine));
             case FaultKind.MapRots when world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } pair
                 && world.Machine(pair.Primary).IsRunning && world.Machine(pair.Secondary).IsRunning:
                 return RotMapInUse(fault, world.Machine(pair.Primary), world.Machine(pair.Secondary));
             case FaultKind.StateRots or FaultKind.LineageRots or FaultKind.ActivityRots or FaultKind.BuffersRot when machine.IsRunning:
-                if (!evidence.CanRot(fault.Kind, machine))
+                if (!damage.CanRot(fault.Kind, machine))
                 {
                     return null;
                 }
 
                 power.Kill(machine);
-                evidence.Rot(fault.Kind, machine, dice);
+                damage.Rot(fault.Kind, machine, dice);
                 return () => power.StartAgent(machine);
             case FaultKind.CallsRepeated:
                 world.RepeatsCalls = 0.7;
                 return () => world.RepeatsCalls = world.Profile.RepeatsCalls;
-            case FaultKind.DeleteArrivesLate when world.Excluded.Count == 0 && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } whole:
+            case FaultKind.DeleteArrivesLate
+                when world.Excluded.Count == 0 && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } whole:
                 return DeleteLate(fault, world.Machine(whole.Secondary));
-            case FaultKind.SecondaryReplaced when world.Profile.HasThirdNode && world.Excluded.Count == 0 && world.Arbiter.Record is { Secondary.Length: > 0 } placed:
+            case FaultKind.SecondaryReplaced
+                when world.Profile.HasThirdNode && world.Excluded.Count == 0 && world.Arbiter.Record is { Secondary.Length: > 0 } placed:
                 return MoveAway(fault, world.Machine(placed.Secondary));
             case FaultKind.ClockJumps when machine.IsRunning:
                 machine.Process!.Time.Skew += TimeSpan.FromHours((fault.Chance * 40) - 20);
@@ -350,15 +359,19 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 power.Kill(machine);
                 unmounted[machine] = machine.Unmount();
                 power.StartAgent(machine);
-                return () => When(() => machine.State is null || !evidence.IsCountedOn(machine), TimeSpan.FromSeconds(20), _ => Mount(machine));
-            case FaultKind.PoolReturnsOverNewCopy when world.Profile.KeepsLineage && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } both
-                && world.Machine(both.Primary).IsRunning && world.Machine(both.Secondary) is { IsRunning: true, State: not null } copy && !unmounted.ContainsKey(copy):
+                return () =>
+                    When(() => machine.State is null || !damage.IsReliedOn(machine), TimeSpan.FromSeconds(20), _ => Mount(machine));
+            case FaultKind.PoolReturnsOverNewCopy
+                when world.Profile.KeepsLineage && world.Arbiter.Record is { SecondaryState: Contracts.SecondaryState.InSync } both
+                && world.Machine(both.Primary).IsRunning && world.Machine(both.Secondary) is { IsRunning: true, State: not null } copy
+                && !unmounted.ContainsKey(copy):
                 return ReturnOverNewCopy(fault, copy);
             case FaultKind.SwitchoverAsked:
                 return Ask(i => i with { SwitchOverTo = machine.Node });
             case FaultKind.FailoverAsked when world.Arbiter.Record is { } record:
                 return Ask(i => i with { Failover = new FailoverRequest(record.Term) });
-            case FaultKind.ForcedOverUnreachable or FaultKind.ForcedDuringResync or FaultKind.ForcedOverOldRecord when world.Arbiter.Record is { Secondary.Length: > 0 } forced:
+            case FaultKind.ForcedOverUnreachable or FaultKind.ForcedDuringResync or FaultKind.ForcedOverOldRecord
+                when world.Arbiter.Record is { Secondary.Length: > 0 } forced:
                 return ForceFailover(fault, world.Machine(forced.Primary), world.Machine(forced.Secondary));
             case FaultKind.CheckpointAsked:
                 return Ask(i => i with { Checkpoint = true });
@@ -366,9 +379,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return Ask(i => i with { Verify = $"verify {fault.Number}" });
             case FaultKind.SecondaryRots when world.Arbiter.Record is { Secondary.Length: > 0 } copied:
                 int sector = dice.Below(world.Registers.Count);
-                return world.Verifies.TryRot(world.Machine(copied.Primary), world.Machine(copied.Secondary), sector, 1 + dice.Below(300), dice) ? Nothing : null;
+                return world.Verifies.TryRot(
+                    world.Machine(copied.Primary), world.Machine(copied.Secondary), sector, 1 + dice.Below(300), dice) ? Nothing : null;
             case FaultKind.ResyncAsked:
-                // The copy is deleted and filled again. A second call to delete it must not take the new one.
+                // The copy is deleted and rebuilt. A repeated delete call must not remove the new one.
                 world.RepeatsCalls = 0.7;
                 Ask(i => i with { Resync = machine.Node });
                 return () => world.RepeatsCalls = world.Profile.RepeatsCalls;
@@ -403,17 +417,18 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         };
     }
 
-    /// <summary>Waits for the moment, and helps it to come.</summary>
-    private Action Lurk(string phase, Fault fault, Func<VolumeIntent, VolumeIntent> ask)
+    /// <summary>Requests an operation, and injects the fault when it is running.</summary>
+    private Action InjectDuring(string phase, Fault fault, Func<VolumeIntent, VolumeIntent> ask)
     {
-        lurking.Add((phase, fault));
+        awaitingPhase.Add((phase, fault));
         Ask(ask);
-        return () => lurking.Remove((phase, fault));
+        return () => awaitingPhase.Remove((phase, fault));
     }
 
-    private void TakePrimary(string phase, Fault fault)
+    private void FailPrimary(string phase, Fault fault)
     {
-        if (isOver || world.Machine(world.Arbiter.Record!.Primary) is not { IsRunning: true } primary || !FailoverPhases.Of(world).Contains(phase))
+        if (isOver || world.Machine(world.Arbiter.Record!.Primary) is not { IsRunning: true } primary
+            || !FailoverPhases.Of(world).Contains(phase))
         {
             return;
         }
@@ -424,7 +439,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             return;
         }
 
-        world.Trace.Say($"fault #{fault.Number} {fault.Kind}: {primary.Node} goes");
+        world.Trace.Log($"fault #{fault.Number} {fault.Kind}: {primary.Node} fails");
         world.Coverage.Count($"case:failover during {phase}");
         switch (dice.Below(3))
         {
@@ -441,7 +456,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
 
                 if (dice.Chance(0.5))
                 {
-                    // The disk fails what it had not written yet.
+                    // The disk loses its unflushed writes.
                     primary.Remount(dice);
                 }
 
@@ -478,7 +493,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
 
     private static void Unhang(Machine machine)
     {
-        (machine.Disk.Hangs, machine.Disk.IsProbeWell) = (false, false);
+        (machine.Disk.Hangs, machine.Disk.ProbeResponds) = (false, false);
         Action[] late = [.. machine.Disk.Hung];
         machine.Disk.Hung.Clear();
         foreach (Action answer in late)

@@ -4,7 +4,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>How machines and their agents end and begin.</summary>
+/// <summary>Starts and stops machines and agents.</summary>
 internal sealed class Power(SimWorld world)
 {
     private readonly Dice dice = world.NewDice("power");
@@ -29,7 +29,7 @@ internal sealed class Power(SimWorld world)
 
     public void Off(Machine machine)
     {
-        // Its guests are gone with it.
+        // The guests die with the machine.
         world.Network.Break(machine.Node, machine.Node);
         machine.Process!.Kill();
         world.Network.Vanish(machine.Node);
@@ -47,7 +47,7 @@ internal sealed class Power(SimWorld world)
             SimAgent.Start(world, machine);
             if (dice.Chance(0.3))
             {
-                // Power that comes and goes, or too little memory: the agent dies while it opens its replica.
+                // The agent dies again while it opens its replica.
                 world.Engine.After(dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(1)), () =>
                 {
                     if (machine.IsRunning)

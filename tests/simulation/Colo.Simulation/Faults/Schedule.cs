@@ -3,30 +3,34 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>All that will go wrong in a run, from the seed. Taking one out changes no other: that is how a failing run is made small.</summary>
+/// <summary>Draws the faults of a run from its seed. Removing one changes no other, so a failing run can be minimised.</summary>
 internal static class Schedule
 {
-    /// <summary>Before the first fault the pair has become one, most of the time.</summary>
+    /// <summary>Time before the first fault. The volume is usually Protected by then.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(2);
 
-    /// <summary>Their consequences last, so they have a share of the seeds and not of the faults.</summary>
-    private static readonly FaultKind[] Forced = [FaultKind.ForcedOverUnreachable, FaultKind.ForcedDuringResync, FaultKind.ForcedOverOldRecord];
+    /// <summary>These have lasting effects, so a seed gets at most one.</summary>
+    private static readonly FaultKind[] Forced =
+        [FaultKind.ForcedOverUnreachable, FaultKind.ForcedDuringResync, FaultKind.ForcedOverOldRecord];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
     private static readonly FaultKind[] Separate =
     [
         FaultKind.VerifyAsked, FaultKind.SecondaryRots, FaultKind.GuestKilledWhileCutOff, FaultKind.PoolReturnsOverNewCopy,
-        FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.DiskHangsAlone, FaultKind.UpdateArrivesLate,
+        FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
         FaultKind.WritebackFails,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
 
-    private static readonly string[] Moments =
+    private static readonly string[] Triggers =
     [
-        "event:secondary checkpoint", "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Completed", "event:Opened Secondary to be filled anew",
-        "event:Attached Bitmap", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Confirming->Waiting", "action:ReplaceRecord",
-        "state:secondary Running->Done", "state:secondary Running->Failover", "situation:TakingOver", "action:AttachSecondary", "action:PrepareSecondary",
+        "event:secondary checkpoint", "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Completed",
+        "event:Opened Secondary to be filled anew",
+        "event:Attached Bitmap", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Confirming->Waiting",
+        "action:ReplaceRecord",
+        "state:secondary Running->Done", "state:secondary Running->Failover", "situation:TakingOver", "action:AttachSecondary",
+        "action:PrepareSecondary",
     ];
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -38,7 +42,7 @@ internal static class Schedule
         TimeSpan at = Quiet;
         for (int number = 1; number <= count; number++)
         {
-            // Troubles come together: half of them shortly after another.
+            // Half of the faults follow shortly after another one.
             at = dice.Chance(0.5) && number > 1
                 ? at + dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(3))
                 : dice.Between(Quiet, length);
@@ -49,7 +53,7 @@ internal static class Schedule
                 _ => dice.Between(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(30)),
             };
             Fault fault = new(number, dice.Pick(Kinds), dice.Pick(nodes), at, lasts, dice.Pick([0.02, 0.2, 1.0]));
-            string moment = dice.Pick(Moments);
+            string moment = dice.Pick(Triggers);
             TimeSpan shortly = dice.Chance(0.4) ? TimeSpan.Zero : dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(80));
             int nth = 1 + dice.Below(3);
             faults.Add(dice.Chance(0.35) ? fault with { After = moment, At = shortly, Nth = nth } : fault);
@@ -57,22 +61,24 @@ internal static class Schedule
 
         if (nodes.Count > 2)
         {
-            // What a third node is there for.
-            faults.Add(new(count + 1, FaultKind.SecondaryReplaced, nodes[0], dice.Between(Quiet, length), dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(15)), 1.0));
+            faults.Add(new(
+                count + 1, FaultKind.SecondaryReplaced, nodes[0], dice.Between(Quiet, length),
+                dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(15)), 1.0));
         }
 
         dice = Dice.For(seed, "forced failovers");
         if (dice.Chance(0.2))
         {
             faults.Add(new(
-                count + 2, dice.Pick(Forced), nodes[0], dice.Between(Quiet, length * 0.7), dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(25)), dice.Pick([0.02, 0.2, 1.0])));
+                count + 2, dice.Pick(Forced), nodes[0], dice.Between(Quiet, length * 0.7),
+                dice.Between(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(25)), dice.Pick([0.02, 0.2, 1.0])));
         }
 
         AddVerifies(seed, length, faults);
         Add("guests cut off", 0.3, FaultKind.GuestKilledWhileCutOff, length, (0, 0));
         Add("old copies", 0.2, FaultKind.PoolReturnsOverNewCopy, length * 0.7, (4, 25));
         Add("remounts", 0.3, FaultKind.PoolRemounted, length, (0.05, 5), onAnyNode: true);
-        Add("silent disks", 0.3, FaultKind.DiskHangsAlone, length, (2, 30), onAnyNode: true);
+        Add("silent disks", 0.3, FaultKind.OnlyDiskFileHangs, length, (2, 30), onAnyNode: true);
         Add("late deletes", nodes.Count > 2 ? 0.3 : 0, FaultKind.DeleteArrivesLate, length * 0.3, (4, 8));
         Add("late updates", 0.25, FaultKind.UpdateArrivesLate, length * 0.8, (2, 10));
         Add("failed writebacks", 0.2, FaultKind.WritebackFails, length * 0.6, (1, 8));
@@ -90,7 +96,7 @@ internal static class Schedule
         }
     }
 
-    /// <summary>Both copies are compared at random moments, sometimes just after one of them has rotted.</summary>
+    /// <summary>Adds verifies at random times, some just after a corruption of the secondary.</summary>
     private static void AddVerifies(long seed, TimeSpan length, List<Fault> faults)
     {
         Profile profile = Profile.Of(seed);
@@ -106,6 +112,7 @@ internal static class Schedule
             Add(FaultKind.VerifyAsked, at);
         }
 
-        void Add(FaultKind kind, TimeSpan at) => faults.Add(new(faults.Max(f => f.Number) + 1, kind, profile.Nodes[0], at, TimeSpan.Zero, dice.Pick([0.02, 0.2, 1.0])));
+        void Add(FaultKind kind, TimeSpan at) =>
+            faults.Add(new(faults.Max(f => f.Number) + 1, kind, profile.Nodes[0], at, TimeSpan.Zero, dice.Pick([0.02, 0.2, 1.0])));
     }
 }

@@ -8,27 +8,26 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Guests;
 
 /// <summary>
-/// The virtual machines of one node: while there is an export, one runs on it, through the real NBD client, and every write, read and flush
-/// goes into the checks. A VM of a former term goes on as long as it can: what it is told then is checked as well.
+/// The VM of one node. It uses the real NBD client, and passes every write, read and flush to the checks. A VM of a former term keeps
+/// running as long as it can, and its replies are checked too.
 /// </summary>
 internal sealed class Guest
 {
-    /// <summary>Of NBD's client, where nothing else is said.</summary>
+    /// <summary>The NBD client's default.</summary>
     public const int MaxInFlight = 128;
 
     private const int Workers = 3;
-    private const int MostSectors = 64;
-    private const int ManyWrites = 24;
-    private const int FewBlocks = 8;
+    private const int MaxSectors = 64;
+    private const int BurstWrites = 24;
+    private const int BurstBlocks = 8;
 
     private readonly SimWorld world;
     private readonly Machine machine;
     private readonly SimProcess process;
     private readonly Registers registers;
     private readonly Dice dice;
-    private int underWay;
+    private int inFlight;
 
-    /// <summary>The disk as the guest that runs now uses it.</summary>
     private (NbdClientDevice Device, long Term)? disk;
 
     public Guest(SimWorld world, Machine machine)
@@ -42,14 +41,12 @@ internal sealed class Guest
 
     public bool IsPaused { get; set; }
 
-    /// <summary>Of an answer from the agent beside it; longer than a promotion may take after the arbiter's word, and shorter than the pauses.</summary>
-    private static readonly TimeSpan LongestWay = TimeSpan.FromSeconds(1);
+    /// <summary>Maximum delay of a reply from the local agent. It is longer than a promotion and shorter than a pause.</summary>
+    private static readonly TimeSpan MaxReplyDelay = TimeSpan.FromSeconds(1);
 
-    public bool IsIdle => underWay == 0;
+    public bool IsIdle => inFlight == 0;
 
     public long Writes { get; private set; }
-
-    public long Reads { get; private set; }
 
     public SimProcess Process => process;
 
@@ -67,7 +64,7 @@ internal sealed class Guest
             try
             {
                 await using NbdClientDevice device = await ConnectAsync();
-                world.Trace.Say($"{process.Name} runs on term {term}");
+                world.Trace.Log($"{process.Name} runs on term {term}");
                 disk = (device, term);
                 Task[] workers = [.. Enumerable.Range(0, Workers).Select(_ => WorkAsync(device, term))];
                 await Task.WhenAll(workers);
@@ -76,39 +73,38 @@ internal sealed class Guest
             {
                 if (e.Kind is not (NbdClientErrorKind.Unreachable or NbdClientErrorKind.Timeout or NbdClientErrorKind.Closed))
                 {
-                    world.Trace.Say($"{process.Name} cannot connect: {e.Message}");
+                    world.Trace.Log($"{process.Name} cannot connect: {e.Message}");
                 }
             }
         }
     }
 
-    /// <summary>Many writes to few blocks at a time.</summary>
-    public void WriteMuch()
+    /// <summary>Sends many concurrent writes to a few blocks.</summary>
+    public void WriteBurst()
     {
-        for (int i = 0; i < ManyWrites && disk is { Device.State: NbdClientState.Connected } now; i++)
+        for (int i = 0; i < BurstWrites && disk is { Device.State: NbdClientState.Connected } now; i++)
         {
-            world.Own(process, WriteAsync(now.Device, 8 * dice.Below(FewBlocks), 8, now.Term, zeroes: false));
+            world.Own(process, WriteAsync(now.Device, 8 * dice.Below(BurstBlocks), 8, now.Term, zeroes: false));
         }
     }
 
-    /// <summary>Reads the blocks that <see cref="WriteMuch"/> writes to.</summary>
+    /// <summary>Reads the blocks that <see cref="WriteBurst"/> writes to.</summary>
     public void ReadBack()
     {
         if (disk is { Device.State: NbdClientState.Connected } now)
         {
-            world.Own(process, ReadAsync(now.Device, 0, 8 * FewBlocks, now.Term));
+            world.Own(process, ReadAsync(now.Device, 0, 8 * BurstBlocks, now.Term));
         }
     }
 
-    /// <summary>Reads all of the disk, in the end.</summary>
     public async Task<bool> ReadAllAsync()
     {
         try
         {
             await using NbdClientDevice device = await ConnectAsync();
-            for (int sector = 0; sector < registers.Count; sector += MostSectors)
+            for (int sector = 0; sector < registers.Count; sector += MaxSectors)
             {
-                if (!await ReadAsync(device, sector, Math.Min(MostSectors, registers.Count - sector), world.Lives.Term))
+                if (!await ReadAsync(device, sector, Math.Min(MaxSectors, registers.Count - sector), world.Promotions.Term))
                 {
                     return false;
                 }
@@ -141,9 +137,9 @@ internal sealed class Guest
                 continue;
             }
 
-            underWay++;
+            inFlight++;
             bool goesOn = await OneAsync(device, term);
-            underWay--;
+            inFlight--;
             if (!goesOn)
             {
                 return;
@@ -153,7 +149,7 @@ internal sealed class Guest
 
     private async Task<bool> OneAsync(NbdClientDevice device, long term)
     {
-        int count = dice.Chance(0.7) ? 8 : 1 + dice.Below(MostSectors);
+        int count = dice.Chance(0.7) ? 8 : 1 + dice.Below(MaxSectors);
         int range = dice.Chance(0.6) ? registers.Count / 16 : registers.Count;
         int first = dice.Below(range - Math.Min(range - 1, count));
         if (dice.Chance(0.7))
@@ -180,14 +176,14 @@ internal sealed class Guest
             Content.Fill(content, first, value);
         }
 
-        bool isLate = term < world.Lives.Term;
+        bool isLate = term < world.Promotions.Term;
         WriteEntry entry = registers.BeginWrite(first, count, value, term, visible: !isLate);
         if (isLate)
         {
             world.Forced.Late(machine, first, count, entry);
         }
 
-        world.Trace.Say($"{process.Name} writes {value} at {first}+{count}");
+        world.Trace.Log($"{process.Name} writes {value} at {first}+{count}");
         long offset = (long)first * Medium.SectorBytes;
         RequestFlags flags = !zeroes && dice.Chance(0.05) ? RequestFlags.ForceUnitAccess : RequestFlags.None;
         BlockStatus status = zeroes
@@ -195,30 +191,34 @@ internal sealed class Guest
             : await device.WriteAsync(offset, content, flags);
         registers.EndWrite(entry, status == BlockStatus.Ok);
         entry.HasFailed = status is BlockStatus.IoError or BlockStatus.NoSpace;
-        if (flags != RequestFlags.None && status != BlockStatus.Ok && term == world.Lives.Term)
+        if (flags != RequestFlags.None && status != BlockStatus.Ok && term == world.Promotions.Term)
         {
-            // What forces one write out takes the others along, and with a failure all of them are in doubt.
+            // A FUA write flushes the other writes too, so its failure puts all of them in doubt.
             registers.FlushFailed();
         }
 
-        world.Trace.Say($"{process.Name} write {value} at {first}+{count}: {status}");
+        world.Trace.Log($"{process.Name} write {value} at {first}+{count}: {status}");
         Writes++;
         world.Coverage.Count($"guest:write {status}");
         if (status == BlockStatus.Ok)
         {
-            if (term < world.Lives.Term && world.Forced.MayAcknowledge(machine, term))
+            if (term < world.Promotions.Term && world.Forced.MayAcknowledge(machine, term))
             {
                 world.Coverage.Count("check:2 acknowledged before it had read the record");
             }
             else if (isLate)
             {
-                world.Violated(new("2 no write is acknowledged after its term", $"{process.Name}: write {value} of term {term} was asked for in term {world.Lives.Term}"));
+                world.Violated(new(
+                    "2 no write is acknowledged after its term",
+                    $"{process.Name}: write {value} of term {term} was asked for in term {world.Promotions.Term}"));
             }
-            else if (term < world.Lives.Term && world.Engine.Elapsed - world.Lives.PromotedAt is var late && late > LongestWay)
+            else if (term < world.Promotions.Term && world.Engine.Elapsed - world.Promotions.PromotedAt is var late && late > MaxReplyDelay)
             {
-                world.Violated(new("2 no write is acknowledged after its term", $"{process.Name}: write {value} of term {term}, {late} after the promotion for term {world.Lives.Term}"));
+                world.Violated(new(
+                    "2 no write is acknowledged after its term",
+                    $"{process.Name}: write {value} of term {term}, {late} after the promotion for term {world.Promotions.Term}"));
             }
-            else if (term < world.Lives.Term && !world.Lives.HasGoneBack
+            else if (term < world.Promotions.Term && !world.Promotions.HasRolledBack
                 && registers.CheckLateAcknowledgement(first, count, entry) is { } wrong)
             {
                 world.Violated(new("2 no write is acknowledged after its term", wrong));
@@ -232,11 +232,10 @@ internal sealed class Guest
     {
         byte[] content = new byte[count * Medium.SectorBytes];
         long asked = registers.Tick();
-        TimeSpan? lostAt = HasLostSecondaryFor(LongestWay) ? machine.SuspendedAt : null;
+        TimeSpan? lostAt = HasLostSecondaryFor(MaxReplyDelay) ? machine.SuspendedAt : null;
         BlockStatus status = await device.ReadAsync((long)first * Medium.SectorBytes, content);
-        Reads++;
         world.Coverage.Count($"guest:read {status}");
-        if (status == BlockStatus.Ok && term == world.Lives.Term)
+        if (status == BlockStatus.Ok && term == world.Promotions.Term)
         {
             int[] values = Content.ValuesOf(content, first);
             for (int i = 0; i < count; i++)
@@ -252,13 +251,14 @@ internal sealed class Guest
         {
             world.Violated(new(
                 "11 a read returns the last acknowledged write",
-                $"{process.Name}: a read of term {term} in term {world.Lives.Term}, with neither the secondary nor the record since {lostAt}"));
+                $"{process.Name}: a read of term {term} in term {world.Promotions.Term}, with neither the secondary nor the "
+                + $"record since {lostAt}"));
         }
 
         return status != BlockStatus.Shutdown;
     }
 
-    /// <summary>The primary beside it has waited so long for the record, and was not paused meanwhile.</summary>
+    /// <summary>True if the local primary has been Suspended for this long without being paused.</summary>
     private bool HasLostSecondaryFor(TimeSpan time)
     {
         TimeSpan before = world.Engine.Elapsed - time;
@@ -270,7 +270,7 @@ internal sealed class Guest
         long asked = registers.Tick();
         BlockStatus status = await device.FlushAsync();
         world.Coverage.Count($"guest:flush {status}");
-        if (term == world.Lives.Term)
+        if (term == world.Promotions.Term)
         {
             if (status == BlockStatus.Ok)
             {

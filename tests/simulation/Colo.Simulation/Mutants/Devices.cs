@@ -4,7 +4,7 @@ using Colo.Simulation.Agents;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>What bugs on disks, targets and the guest's device do.</summary>
+/// <summary>Planted bugs in block devices.</summary>
 internal static class Devices
 {
     public sealed class NoFlush(IBlockDevice inner) : WrappedDevice(inner)
@@ -19,17 +19,19 @@ internal static class Devices
 
     public sealed class ErrorsSwallowed(IBlockDevice inner) : WrappedDevice(inner)
     {
-        public override async ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        public override async ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
             await Inner.WriteAsync(offsetBytes, source, flags);
             return BlockStatus.Ok;
         }
     }
 
-    /// <summary>Nobody asks whether the term still stands.</summary>
+    /// <summary>Applies a write that was rejected for its term.</summary>
     public sealed class RefusalIgnored(IBlockDevice inner, AgentParts parts) : WrappedDevice(inner)
     {
-        public override async ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        public override async ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
             BlockStatus status = await Inner.WriteAsync(offsetBytes, source, flags);
             if (status != BlockStatus.Shutdown || parts.Process.IsDead)
@@ -42,13 +44,15 @@ internal static class Devices
         }
     }
 
-    /// <summary>The answer first, the write later: behind what is written meanwhile.</summary>
+    /// <summary>Acknowledges a write first and applies it later.</summary>
     public sealed class AppliedLate(IBlockDevice inner, AgentParts parts) : WrappedDevice(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
             byte[] content = source.ToArray();
-            parts.Process.Engine.After(TimeSpan.FromMilliseconds(4), () => parts.Process.Do(() => _ = Inner.WriteAsync(offsetBytes, content, flags)));
+            parts.Process.Engine.After(
+                TimeSpan.FromMilliseconds(4), () => parts.Process.Do(() => _ = Inner.WriteAsync(offsetBytes, content, flags)));
             return new(BlockStatus.Ok);
         }
     }
@@ -58,7 +62,8 @@ internal static class Overlays
 {
     public sealed class Forgets(IOverlayDevice inner) : WrappedOverlay(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             new(BlockStatus.Ok);
     }
 
@@ -72,29 +77,33 @@ internal static class Overlays
     }
 }
 
-/// <summary>What bugs on the way to the secondary do.</summary>
+/// <summary>Planted bugs in the link to the secondary.</summary>
 internal static class Links
 {
     public sealed class AnsweredEarly(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
             byte[] content = source.ToArray();
-            parts.Process.Engine.After(TimeSpan.FromMilliseconds(50), () => parts.Process.Do(() => _ = Inner.WriteAsync(offsetBytes, content, flags)));
+            parts.Process.Engine.After(
+                TimeSpan.FromMilliseconds(50), () => parts.Process.Do(() => _ = Inner.WriteAsync(offsetBytes, content, flags)));
             return new(BlockStatus.Ok);
         }
     }
 
     public sealed class NowAndThenLost(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             parts.World.MutantDice.Chance(0.005) ? new(BlockStatus.Ok) : Inner.WriteAsync(offsetBytes, source, flags);
     }
 
-    /// <summary>A block that has rotted is found and not written. No guest writes a whole block of a verify at once.</summary>
+    /// <summary>Drops the repair writes of a verify. They are recognized by their size, which no guest write has.</summary>
     public sealed class NoRepair(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             source.Length == ChecksumDevice.BlockBytes && parts.World.Machine(PeerNode).Medium is { Rotten.Count: > 0 }
                 ? new(BlockStatus.Ok)
                 : base.WriteAsync(offsetBytes, source, flags);
@@ -102,7 +111,8 @@ internal static class Links
 
     public sealed class NoZeroes(IReplicationLink inner) : WrappedLink(inner)
     {
-        public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => new(BlockStatus.Ok);
+        public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            new(BlockStatus.Ok);
     }
 
     public sealed class NoFlush(IReplicationLink inner) : WrappedLink(inner)

@@ -4,7 +4,7 @@ using Colo.Simulation.Agents;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>What bugs in the lineage do, on the way to its store.</summary>
+/// <summary>Planted bugs in the lineage store.</summary>
 internal static class Lineages
 {
     /// <summary>Some marks never reach the file.</summary>
@@ -19,7 +19,7 @@ internal static class Lineages
         }
     }
 
-    /// <summary>The write is let go first, its mark is made later.</summary>
+    /// <summary>Stores a mark after its write has been released.</summary>
     public sealed class MarksLate(ILineageStore inner, AgentParts parts) : WrappedLineage(inner)
     {
         public override void WriteMap(long offsetBytes, ReadOnlySpan<byte> source)
@@ -42,19 +42,19 @@ internal static class Lineages
             }
             catch (IOException)
             {
-                // Nobody is there any more to be told.
+                // The caller has already returned.
             }
         }
     }
 
-    /// <summary>An extent turns hot in memory alone.</summary>
+    /// <summary>Hot extents never reach the activity log's file.</summary>
     public sealed class NotLogged(ILineageStore inner) : WrappedLineage(inner)
     {
         public override ValueTask WriteActivityAsync(IReadOnlyList<int> extents) =>
             extents.Count == 0 ? base.WriteActivityAsync(extents) : ValueTask.CompletedTask;
     }
 
-    /// <summary>Its checksum is not looked at.</summary>
+    /// <summary>Ignores the map's checksums.</summary>
     public sealed class TornMapTrusted(ILineageStore inner, AgentParts parts) : WrappedLineage(inner)
     {
         public override ValueTask ReadMapAsync(long offsetBytes, Memory<byte> destination)
@@ -64,18 +64,20 @@ internal static class Lineages
         }
     }
 
-    /// <summary>A new term looks like one that has begun long ago: no generation, and no map, begins with it.</summary>
+    /// <summary>Makes a new term look old, so it starts no generation and no map.</summary>
     public sealed class TermUnchecked(ILineageStore inner) : WrappedLineage(inner)
     {
         private const long Above = long.MaxValue / 2;
 
-        public override async ValueTask<LineageRecord> ReadAsync() => (await base.ReadAsync()) is var record && record.Current.IsNone ? record : record with { Term = Above };
+        public override async ValueTask<LineageRecord> ReadAsync() =>
+            (await base.ReadAsync()) is var record && record.Current.IsNone ? record : record with { Term = Above };
     }
 
-    /// <summary>Where a resync begins, every bit is cleared when its grain is sent, and not when it has arrived.</summary>
+    /// <summary>Clears a bit when its grain is sent, before it is durable.</summary>
     public sealed class ClearsEarly(IReplicationLink inner, AgentParts parts, Func<ILineageStore?> store) : WrappedLink(inner)
     {
-        public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
+        public override ValueTask<BlockStatus> WriteAsync(
+            long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
         {
             if (parts.Machine.Lineage is { Record.Base.IsNone: false } files && files.IsMarked(offsetBytes))
             {
@@ -98,13 +100,13 @@ internal static class Lineages
             }
             catch (IOException)
             {
-                // As full as the disk is: then the bit stays.
+                // The disk is full, so the bit stays set.
             }
         }
     }
 }
 
-/// <summary>What bugs in the exchange of lineages do: what the other side says is taken for something else.</summary>
+/// <summary>Falsifies the lineage that the secondary reports.</summary>
 internal sealed class MisreadLineage(IReplicationLink inner, Func<LineageReport, LineageReport> misread) : WrappedLink(inner)
 {
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) =>

@@ -6,27 +6,29 @@ using Colo.Simulation.Agents;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>A bug that is planted on purpose, between the product and what it is handed; this one plants none. A simulator that does not find
-/// one of these within a bounded number of seeds would not find the like in the product either.</summary>
+/// <summary>
+/// A bug that is planted between the product and its environment, to prove that the simulator finds bugs of this kind. The base class
+/// plants none.
+/// </summary>
 internal class Mutant
 {
     public static Mutant None { get; } = new();
 
     public static Mutant Named(string? name) => name is null ? None
         : Planted.All.TryGetValue(name, out Func<Mutant>? plant) ? plant()
-        : throw new FormatException($"there is no mutant {name}; there are {string.Join(", ", Planted.All.Keys)}");
+        : throw new FormatException($"unknown mutant {name}; choose one of {string.Join(", ", Planted.All.Keys)}");
 
-    /// <summary>A promotion ends the connections of the primary before.</summary>
+    /// <summary>A promotion closes the former primary's connections.</summary>
     public bool CutsFormerPrimary { get; init; } = true;
 
-    /// <summary>A new connection of a primary ends the one before.</summary>
+    /// <summary>A primary's new connection closes its former one.</summary>
     public bool CutsFormerConnection { get; init; } = true;
 
-    /// <summary>What a guest had asked for ends with its connection, and the next guest waits for that.</summary>
+    /// <summary>A guest's requests end with its connection, and the next guest waits for that.</summary>
     public bool EndsRequestsWithGuest { get; init; } = true;
 
-    /// <summary>When another guest comes, a former one has to show that it lives before its next request begins.</summary>
-    public bool DoubtsGuests { get; init; } = true;
+    /// <summary>After another guest has connected, a former one must prove that it is alive before its next request.</summary>
+    public bool ProbesFormerGuests { get; init; } = true;
 
     /// <summary>A pool that was unmounted under a replica may have lost what was not flushed.</summary>
     public bool SeesRemounts { get; init; } = true;
@@ -34,13 +36,13 @@ internal class Mutant
     /// <summary>A replica distrusts its disk after any failed flush, not only after a flush of the guest.</summary>
     public bool SeesFailedFlush { get; init; } = true;
 
-    /// <summary>False: the state counts as written while the disk hangs.</summary>
+    /// <summary>If false, a write of the state file succeeds while the disk hangs.</summary>
     public bool WaitsForState { get; init; } = true;
 
-    /// <summary>A call of the control plane, as the agent gets it.</summary>
+    /// <summary>Changes a call before the agent handles it.</summary>
     public virtual object Change(object call) => call;
 
-    /// <summary>The record as an agent reads and changes it.</summary>
+    /// <summary>Wraps the record store of an agent.</summary>
     public virtual IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) => record;
 
     public virtual IBlockDevice Wrap(IBlockDevice disk, Role role, AgentParts parts) => disk;
@@ -49,21 +51,17 @@ internal class Mutant
 
     public virtual ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => lineage;
 
-    /// <summary>A generation that was drawn.</summary>
+    /// <summary>Changes a new generation ID.</summary>
     public virtual GenerationId Draw(GenerationId drawn, AgentParts parts) => drawn;
 
-    /// <summary>The way to the secondary, on the primary's side.</summary>
     public virtual IReplicationLink Wrap(IReplicationLink link, AgentParts parts) => link;
 
-    /// <summary>What a primary writes to, on the secondary's side.</summary>
     public virtual IBlockDevice Wrap(ReplicationTarget target, AgentParts parts) => target;
 
-    /// <summary>What the guest uses.</summary>
     public virtual IBlockDevice WrapGuest(IBlockDevice replica, AgentParts parts) => replica;
 
-    /// <summary>The record as the control plane reads and changes it.</summary>
+    /// <summary>Wraps the record store of the control plane.</summary>
     public virtual IVolumeRecordStore Wrap(IVolumeRecordStore record) => record;
 
-    /// <summary>What the control plane sees.</summary>
-    public virtual ObservedAgent Change(ObservedAgent sight) => sight;
+    public virtual ObservedAgent Change(ObservedAgent observed) => observed;
 }

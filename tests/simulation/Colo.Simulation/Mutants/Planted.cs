@@ -5,10 +5,11 @@ using Colo.Simulation.Agents;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>The bugs, by the names under which the command line and the tests plant them.</summary>
+/// <summary>The planted bugs by name.</summary>
 internal static class Planted
 {
-    public static IReadOnlyDictionary<string, Func<Mutant>> All { get; } = new SortedDictionary<string, Func<Mutant>>(StringComparer.Ordinal)
+    public static IReadOnlyDictionary<string, Func<Mutant>> All { get; } = new SortedDictionary<string,
+    Func<Mutant>>(StringComparer.Ordinal)
     {
         ["flush-skipped"] = () => new OnDisk((disk, _) => new Devices.NoFlush(disk)),
         ["forward-error-swallowed"] = () => new OnDisk((disk, role) => role == Role.Secondary ? new Devices.ErrorsSwallowed(disk) : disk),
@@ -20,7 +21,7 @@ internal static class Planted
                 return asked;
             }
 
-            // It is asked, and nobody waits for what it says.
+            // The update is sent, but not awaited.
             _ = asked.ContinueWith(static late => _ = late.Exception, TaskScheduler.Default);
             return Task.FromResult(new RecordChange(true, next with { Revision = next.Revision + 1 }));
         }),
@@ -44,7 +45,7 @@ internal static class Planted
         ["failed-flush-not-seen"] = () => new Mutant { SeesFailedFlush = false },
         ["former-connection-not-cut"] = () => new Mutant { CutsFormerConnection = false },
         ["ended-guests-request-carried-out"] = () => new Mutant { EndsRequestsWithGuest = false },
-        ["dead-guests-late-writes-taken"] = () => new Mutant { DoubtsGuests = false },
+        ["dead-guests-late-writes-taken"] = () => new Mutant { ProbesFormerGuests = false },
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
         ["hung-disk-not-noticed"] = () => new Mutant { WaitsForState = false },
         ["deleted-without-consent"] = () => new DeletedWithoutConsent(),
@@ -55,7 +56,8 @@ internal static class Planted
         ["empty-replica-allowed"] = () => new EmptyReplicaAllowed(),
         ["stale-promoted"] = () => new OnRecord(record =>
             record.SecondaryState == SecondaryState.Stale ? record with { SecondaryState = SecondaryState.InSync } : record),
-        ["old-term-forwards-taken"] = () => new OnTarget((target, parts) => new Devices.RefusalIgnored(target, parts)) { CutsFormerPrimary = false },
+        ["old-term-forwards-taken"] = () =>
+            new OnTarget((target, parts) => new Devices.RefusalIgnored(target, parts)) { CutsFormerPrimary = false },
         ["applied-late"] = () => new OnTarget((target, parts) => new Devices.AppliedLate(target, parts)),
         ["fenced-goes-on"] = () => new OnGuest((replica, parts) => new Devices.RefusalIgnored(replica, parts)),
         ["hidden-forgets"] = () => new OnEpochs(pair => pair with { Hidden = new Overlays.Forgets(pair.Hidden) }),
@@ -73,15 +75,17 @@ internal static class Planted
         ["bit-cleared-early"] = () => new ClearsEarly(),
         ["generation-kept"] = () => new KeepsGeneration(),
         ["unknown-taken-for-known"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
-            parts.Machine.Lineage is { Record: var own } && !report.Record.Current.IsNone && LineageComparison.Compare(own, report.Record).Verdict == LineageVerdict.Unrelated
-                ? report with { Record = report.Record with { Current = own.Base.IsNone ? own.Current : own.Base, History = [], Base = default, Target = default } }
+            parts.Machine.Lineage is { Record: var own } && !report.Record.Current.IsNone
+                && LineageComparison.Compare(own, report.Record).Verdict == LineageVerdict.Unrelated
+                ? report with { Record = report.Record with { Current = own.Base.IsNone ? own.Current : own.Base, History = [],
+                    Base = default, Target = default } }
                 : report)),
         ["peers-map-ignored"] = () => new OnLink((link, _) => new MisreadLineage(link, report => report with { Dirty = null })),
         ["peers-life-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             report with { Record = report.Record with { Life = parts.Machine.Lineage!.Record.PeerLife } })),
     };
 
-    /// <summary>Nobody remembers which revision of the record was the newest.</summary>
+    /// <summary>A restored record is not recognized by its older revision.</summary>
     private sealed class RevisionIgnored : Mutant
     {
         private long newest;
@@ -95,13 +99,15 @@ internal static class Planted
     /// <summary>A node may serve with any copy that it has.</summary>
     private sealed class ContentIgnored : Mutant
     {
-        public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) => new MisreadRecords(record, read => read with { Content = "" });
+        public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) =>
+            new MisreadRecords(record, read => read with { Content = "" });
     }
 
     /// <summary>A replica is deleted whatever the record says.</summary>
     private sealed class DeletedWithoutConsent : Mutant
     {
-        public override object Change(object call) => call is DeleteRequest delete ? new DeleteRequest(delete) { VolumeDeleted = true } : call;
+        public override object Change(object call) =>
+            call is DeleteRequest delete ? new DeleteRequest(delete) { VolumeDeleted = true } : call;
     }
 
     /// <summary>A primary that serves alone never learns of a newer term.</summary>
@@ -161,7 +167,6 @@ internal static class Planted
         public override ILineageStore Wrap(ILineageStore lineage, AgentParts parts) => plant(lineage, parts);
     }
 
-    /// <summary>Needs both: what is sent, and the store of whoever sends it.</summary>
     private sealed class ClearsEarly : Mutant
     {
         private readonly Dictionary<string, ILineageStore> stores = new(StringComparer.Ordinal);
@@ -172,7 +177,7 @@ internal static class Planted
             new Lineages.ClearsEarly(link, parts, () => stores.GetValueOrDefault(parts.Node));
     }
 
-    /// <summary>Whoever needs a new generation gets the one that it had.</summary>
+    /// <summary>Reuses the current generation instead of starting a new one.</summary>
     private sealed class KeepsGeneration : Mutant
     {
         public override GenerationId Draw(GenerationId drawn, AgentParts parts) =>

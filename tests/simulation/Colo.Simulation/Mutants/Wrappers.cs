@@ -4,7 +4,7 @@ using Colo.Replication;
 
 namespace Colo.Simulation.Mutants;
 
-/// <summary>A device that passes everything on, for a bug to change one thing of it.</summary>
+/// <summary>Forwards every call. A check or a planted bug overrides some of them.</summary>
 internal abstract class WrappedDevice(IBlockDevice inner) : IBlockDevice
 {
     public long LengthBytes => Inner.LengthBytes;
@@ -13,15 +13,18 @@ internal abstract class WrappedDevice(IBlockDevice inner) : IBlockDevice
 
     protected IBlockDevice Inner => inner;
 
-    public virtual ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => Inner.ReadAsync(offsetBytes, destination);
+    public virtual ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        Inner.ReadAsync(offsetBytes, destination);
 
-    public virtual ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+    public virtual ValueTask<BlockStatus> WriteAsync(
+        long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
         Inner.WriteAsync(offsetBytes, source, flags);
 
     public virtual ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         Inner.WriteZeroesAsync(range, flags);
 
-    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) => Inner.DiscardAsync(range, flags);
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        Inner.DiscardAsync(range, flags);
 
     public virtual ValueTask<BlockStatus> FlushAsync() => Inner.FlushAsync();
 
@@ -47,7 +50,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
 
     public virtual ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => inner.ReadLineageAsync(token);
 
-    public virtual ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => inner.AnnounceAsync(announcement, token);
+    public virtual ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) =>
+        inner.AnnounceAsync(announcement, token);
 
     public virtual ValueTask<BlockStatus> CheckpointAsync(long epoch) => inner.CheckpointAsync(epoch);
 
@@ -63,7 +67,6 @@ internal abstract class WrappedOverlay(IOverlayDevice inner) : WrappedDevice(inn
     public ValueTask<BlockStatus> MakeEmptyAsync() => inner.MakeEmptyAsync();
 }
 
-/// <summary>Both overlays of each pair, wrapped.</summary>
 internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, EpochOverlays> wrap) : IBufferStore
 {
     public EpochRecord Read() => inner.Read();
@@ -83,7 +86,6 @@ internal sealed class WrappedEpochs(IBufferStore inner, Func<EpochOverlays, Epoc
 
 internal delegate Task<RecordChange> FaultyUpdate(VolumeRecord expected, VolumeRecord next, Func<VolumeRecord, Task<RecordChange>> send);
 
-/// <summary>The record as an agent changes it.</summary>
 internal sealed class WrappedUpdates(
     IVolumeRecordStore inner, FaultyUpdate update) : IVolumeRecordStore
 {
@@ -113,7 +115,7 @@ internal sealed class WrappedRecords(IVolumeRecordStore inner, Func<VolumeRecord
     public Task DeleteAsync(CancellationToken token) => inner.DeleteAsync(token);
 }
 
-/// <summary>The record as a faulty reader sees it. What that reader changes is written to the real one.</summary>
+/// <summary>Falsifies the record on reads. Updates go to the real record.</summary>
 internal sealed class MisreadRecords(IVolumeRecordStore inner, Func<VolumeRecord, VolumeRecord> misread) : IVolumeRecordStore
 {
     private VolumeRecord? last;
@@ -136,7 +138,7 @@ internal sealed class MisreadRecords(IVolumeRecordStore inner, Func<VolumeRecord
     public Task DeleteAsync(CancellationToken token) => inner.DeleteAsync(token);
 }
 
-/// <summary>Each reader sees what it has read first, until it changes the record.</summary>
+/// <summary>Caches the first read until the next update.</summary>
 internal sealed class FirstRead(IVolumeRecordStore inner) : IVolumeRecordStore
 {
     private VolumeRecord? first;
@@ -157,7 +159,6 @@ internal sealed class FirstRead(IVolumeRecordStore inner) : IVolumeRecordStore
     public Task DeleteAsync(CancellationToken token) => inner.DeleteAsync(token);
 }
 
-/// <summary>A store that passes everything on.</summary>
 internal abstract class WrappedLineage(ILineageStore inner) : ILineageStore
 {
     public virtual ValueTask<LineageRecord> ReadAsync() => inner.ReadAsync();

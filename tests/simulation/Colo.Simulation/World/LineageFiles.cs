@@ -5,8 +5,10 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>What a machine's disk holds of its replica's lineage: a record and an activity log that are written whole, and a map, in the
-/// agent's own form, whose unsynced sectors a power loss may take. All of it may rot.</summary>
+/// <summary>
+/// The lineage files of a replica. The record and the activity log are written atomically. The dirty map has the agent's format, and a
+/// power loss may revert its unsynced sectors. Faults can corrupt each file.
+/// </summary>
 internal sealed class LineageFiles
 {
     public const int GrainBytes = 4096;
@@ -38,15 +40,15 @@ internal sealed class LineageFiles
 
     public IReadOnlyList<int> Activity { get; set; } = [];
 
-    /// <summary>The checksum of one of the files is wrong, until it is written anew.</summary>
+    /// <summary>The file's checksum is wrong.</summary>
     public bool IsRecordRotten { get; set; }
 
     public bool IsActivityRotten { get; set; }
 
-    /// <summary>In the map's file, as a new process would find it.</summary>
+    /// <summary>True if the bit would survive a crash of the process.</summary>
     public bool IsMarked(long offsetBytes) => IsSet(map, offsetBytes);
 
-    /// <summary>In the map's file, as it would be found after a power loss.</summary>
+    /// <summary>True if the bit would survive a power loss.</summary>
     public bool IsMarkedDurably(long offsetBytes) => IsSet(durable, offsetBytes);
 
     public bool HasMarks => Marked().Any();
@@ -58,11 +60,12 @@ internal sealed class LineageFiles
         for (int at = 0, index = (int)(offsetBytes / MapSector.BitBytes); at < bits.Length; at += MapSector.BitBytes, index++)
         {
             MapSector.TryRead(
-                map.AsSpan(index * MapSector.Bytes, MapSector.Bytes), index, bits.Slice(at, Math.Min(MapSector.BitBytes, bits.Length - at)));
+                map.AsSpan(index * MapSector.Bytes, MapSector.Bytes), index,
+                bits.Slice(at, Math.Min(MapSector.BitBytes, bits.Length - at)));
         }
     }
 
-    /// <summary>As if no checksum was looked at.</summary>
+    /// <summary>Reads without verifying checksums.</summary>
     public void ReadUnchecked(long offsetBytes, Span<byte> bits)
     {
         int first = (int)offsetBytes;
@@ -80,7 +83,7 @@ internal sealed class LineageFiles
         MapSector.Write(sectors, first, bits);
     }
 
-    /// <summary>What a sync that begins now will make durable.</summary>
+    /// <summary>Captures the content that this sync will make durable.</summary>
     public (long Number, byte[] Map) BeginSync() => (++syncs, (byte[])map.Clone());
 
     public void EndSync((long Number, byte[] Map) begun)
@@ -106,7 +109,7 @@ internal sealed class LineageFiles
         synced = syncs;
     }
 
-    /// <summary>A sector of the map that holds marks, where there is one, has lost them.</summary>
+    /// <summary>Erases the bits of one sector of the map. If no bit is set, flips one.</summary>
     public void RotMap(Dice dice)
     {
         int[] marked = [.. Marked()];
@@ -122,10 +125,11 @@ internal sealed class LineageFiles
         durable.AsSpan(sector, MapSector.BitBytes).Clear();
     }
 
-    /// <summary>Bytes of the file that hold a mark.</summary>
-    private IEnumerable<int> Marked() => Enumerable.Range(0, map.Length).Where(at => at % MapSector.Bytes < MapSector.BitBytes && map[at] != 0);
+    /// <summary>Offsets of the bytes that have a bit set.</summary>
+    private IEnumerable<int> Marked() =>
+        Enumerable.Range(0, map.Length).Where(at => at % MapSector.Bytes < MapSector.BitBytes && map[at] != 0);
 
-    /// <summary>What a backup of the powered-off machine would hold.</summary>
+    /// <summary>Copies the durable content, as an offline backup does.</summary>
     public LineageFiles Copy() => new(this);
 
     private static bool IsSet(byte[] sectors, long offsetBytes)

@@ -5,14 +5,14 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>One node: its disk, its memory, and the agent process that runs there now.</summary>
+/// <summary>A node with its disk, its memory and its current agent process.</summary>
 internal sealed class Machine(string node)
 {
     public string Node => node;
 
     public Medium? Medium { get; set; }
 
-    /// <summary>Which file the disk is: another one, where it was copied into its place.</summary>
+    /// <summary>Identity of the disk file. It changes when the file is replaced by a copy.</summary>
     public string DiskIdentity { get; set; } = "disk 1";
 
     public DiskFaults Disk { get; } = new();
@@ -24,10 +24,10 @@ internal sealed class Machine(string node)
 
     public LineageFiles? Lineage { get; set; }
 
-    /// <summary>The agent's state file: written as one, durable when the write returns.</summary>
+    /// <summary>The agent's state file. Writes are atomic and durable.</summary>
     public StoredReplica? State { get; set; }
 
-    /// <summary>Its checksum is wrong.</summary>
+    /// <summary>The state file's checksum is wrong.</summary>
     public bool IsStateRotten { get; set; }
 
     public long Boot { get; private set; } = 1;
@@ -35,21 +35,20 @@ internal sealed class Machine(string node)
     /// <summary>How often the pool was unmounted under an open replica, and mounted again.</summary>
     public long Remounts { get; private set; }
 
-    /// <summary>Since then nothing that was written can have been lost.</summary>
+    /// <summary>Changes whenever unflushed writes may have been lost.</summary>
     public string CacheLife => $"{Boot}/{Remounts}";
 
-    /// <summary>The last call that asked its agent to delete a copy.</summary>
     public DeleteRequest? LastDelete { get; set; }
 
     public bool IsUp { get; private set; } = true;
 
-    /// <summary>Power was lost with unflushed writes, and the copy was not filled since.</summary>
+    /// <summary>A power loss has dropped unflushed writes, and no resync has restored them yet.</summary>
     public bool HasLostWrites { get; set; }
 
-    /// <summary>How often this replica has become one of a pair.</summary>
+    /// <summary>Number of attaches that this replica took part in.</summary>
     public long Attaches { get; set; }
 
-    /// <summary>Since when its primary has had no secondary and no answer of the record; null: it has one of them, or is no primary.</summary>
+    /// <summary>When the primary became Suspended. Null in any other state.</summary>
     public TimeSpan? SuspendedAt { get; set; }
 
     public SimAgent? Agent { get; set; }
@@ -73,7 +72,7 @@ internal sealed class Machine(string node)
 
     public void PowerOn() => IsUp = true;
 
-    /// <summary>The device was away for a moment: what was not flushed is gone. The machine goes on, with all that is in its memory.</summary>
+    /// <summary>Loses unflushed writes, as when the device disappears briefly. The machine keeps its memory.</summary>
     public void Remount(Dice dice)
     {
         Remounts++;
@@ -81,7 +80,7 @@ internal sealed class Machine(string node)
         Lineage?.LosePower(dice);
     }
 
-    /// <summary>Takes away what lies in the pool. The buffers lie in memory.</summary>
+    /// <summary>Removes the pool's files. The buffers stay, because they are in memory.</summary>
     public Pool Unmount()
     {
         Pool pool = new(Medium, Lineage, State, IsStateRotten, HasLostWrites, DiskIdentity);
@@ -93,8 +92,9 @@ internal sealed class Machine(string node)
         (Medium, Lineage, State, IsStateRotten, HasLostWrites, DiskIdentity) =
         (pool.Medium, pool.Lineage, pool.State, pool.IsStateRotten, pool.HasLostWrites, pool.DiskIdentity);
 
-    /// <summary>Of the powered-off machine; null: it holds no replica.</summary>
-    public Backup? BackUp() => State is { } state && Medium is { } medium ? new(medium.Copy(), Lineage?.Copy(), state, Buffers.Record, DiskIdentity) : null;
+    /// <summary>Takes an offline backup. Returns null if the machine has no replica.</summary>
+    public Backup? BackUp() =>
+        State is { } state && Medium is { } medium ? new(medium.Copy(), Lineage?.Copy(), state, Buffers.Record, DiskIdentity) : null;
 
     public void PutBack(Backup old)
     {
@@ -104,8 +104,9 @@ internal sealed class Machine(string node)
     }
 }
 
-/// <summary>What lies in a machine's pool.</summary>
-internal sealed record Pool(Medium? Medium, LineageFiles? Lineage, StoredReplica? State, bool IsStateRotten, bool HasLostWrites, string DiskIdentity);
+/// <summary>The files in a machine's pool.</summary>
+internal sealed record Pool(
+    Medium? Medium, LineageFiles? Lineage, StoredReplica? State, bool IsStateRotten, bool HasLostWrites, string DiskIdentity);
 
-/// <summary>All that a machine has of its replica, at one moment.</summary>
+/// <summary>A snapshot of all files of a replica.</summary>
 internal sealed record Backup(Medium Medium, LineageFiles? Lineage, StoredReplica State, EpochRecord Epoch, string DiskIdentity);

@@ -3,8 +3,10 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>What one machine's disk holds: what is on stable storage, and what a read returns now (the page cache over it). Outlives processes; a
-/// power loss takes from the cache what was not flushed, by sectors, each kept or lost for itself: so writes are torn and reordered.</summary>
+/// <summary>
+/// The content of a disk, as stable storage and a page cache. It outlives processes. A power loss keeps or drops each unflushed sector
+/// independently, so writes are torn and reordered.
+/// </summary>
 internal sealed class Medium
 {
     public const int SectorBytes = 512;
@@ -13,13 +15,13 @@ internal sealed class Medium
     private readonly byte[] cache;
     private readonly long[] lastWrite;
 
-    /// <summary>Differ from the durable content and are not given up by a failed fsync.</summary>
+    /// <summary>Sectors that the next flush writes. A failed flush marks them clean.</summary>
     private readonly bool[] dirty;
 
-    /// <summary>Latent errors: a read answers EIO until they are written to.</summary>
+    /// <summary>Sectors that return EIO until they are overwritten.</summary>
     private readonly HashSet<int> unreadable = [];
 
-    /// <summary>What sectors held before they changed silently.</summary>
+    /// <summary>Original content of the silently corrupted sectors.</summary>
     private readonly Dictionary<int, byte[]> rotten = [];
 
     public Medium(long lengthBytes)
@@ -39,7 +41,7 @@ internal sealed class Medium
         Generations = [.. other.Generations];
     }
 
-    /// <summary>What this content descends from, as the world saw it; no replica is asked.</summary>
+    /// <summary>The true ancestry of this content, tracked independently of the product.</summary>
     public HashSet<GenerationId> Generations { get; } = [];
 
     public long LengthBytes => cache.Length;
@@ -51,17 +53,17 @@ internal sealed class Medium
 
     public ReadOnlySpan<byte> Content => cache;
 
-    /// <summary>What a read returns now.</summary>
+    /// <summary>The content in the page cache.</summary>
     public ReadOnlySpan<byte> Sector(int sector) => Sector(cache, sector);
 
-    /// <summary>What a power loss would surely leave.</summary>
+    /// <summary>The content on stable storage.</summary>
     public ReadOnlySpan<byte> StableSector(int sector) => Sector(durable, sector);
 
-    public void Spoil(int sector) => unreadable.Add(sector);
+    public void MakeUnreadable(int sector) => unreadable.Add(sector);
 
     public IReadOnlyCollection<int> Rotten => rotten.Keys;
 
-    /// <summary>Changes a sector behind everyone's back. False: the page cache has newer content.</summary>
+    /// <summary>Corrupts a sector silently. Returns false if the page cache has newer content.</summary>
     public bool TryRot(int sector, Dice dice)
     {
         if (dirty[sector] || rotten.ContainsKey(sector) || !Sector(cache, sector).SequenceEqual(Sector(durable, sector)))
@@ -75,10 +77,11 @@ internal sealed class Medium
         return true;
     }
 
-    /// <summary>As if nothing had rotted in that range.</summary>
+    /// <summary>Undoes the corruption in this range.</summary>
     public void Heal(long offsetBytes, long length)
     {
-        foreach (int sector in rotten.Keys.Where(s => (s + 1L) * SectorBytes > offsetBytes && (long)s * SectorBytes < offsetBytes + length).ToArray())
+        foreach (int sector in rotten.Keys.Where(s => (s + 1L) * SectorBytes > offsetBytes && (long)s * SectorBytes < offsetBytes + length)
+            .ToArray())
         {
             rotten.Remove(sector, out byte[]? good);
             good.CopyTo(Sector(cache, sector));
@@ -86,12 +89,13 @@ internal sealed class Medium
         }
     }
 
-    /// <summary>The drive reads them after all.</summary>
+    /// <summary>Makes all sectors readable again.</summary>
     public void Recover() => unreadable.Clear();
 
     public bool IsReadable(long offsetBytes, int length)
     {
-        for (int sector = (int)(offsetBytes / SectorBytes); unreadable.Count > 0 && sector <= (offsetBytes + length - 1) / SectorBytes; sector++)
+        for (int sector =
+            (int)(offsetBytes / SectorBytes); unreadable.Count > 0 && sector <= (offsetBytes + length - 1) / SectorBytes; sector++)
         {
             if (unreadable.Contains(sector))
             {
@@ -115,7 +119,7 @@ internal sealed class Medium
             unreadable.Remove(sector);
             if (rotten.Remove(sector, out byte[]? good))
             {
-                // The drive writes it to another place.
+                // The drive remaps the sector.
                 good.CopyTo(Sector(durable, sector));
             }
         }
@@ -144,8 +148,8 @@ internal sealed class Medium
         }
     }
 
-    /// <summary>As Linux does after a failed writeback: the pages are clean, and still not on the disk.</summary>
-    public void GiveUp(IReadOnlyList<int> sectors)
+    /// <summary>Marks sectors clean without writing them, as Linux does after a failed writeback.</summary>
+    public void MarkClean(IReadOnlyList<int> sectors)
     {
         foreach (int sector in sectors)
         {
@@ -153,7 +157,7 @@ internal sealed class Medium
         }
     }
 
-    /// <returns>Sectors whose newest content is gone.</returns>
+    /// <returns>Number of sectors that lost their newest content.</returns>
     public int LosePower(Dice dice)
     {
         int lost = 0;
@@ -166,7 +170,7 @@ internal sealed class Medium
                 continue;
             }
 
-            // Of a failed writeback nothing was kept; the rest the kernel may have written back at any time.
+            // The kernel may have written back any dirty sector. A sector whose writeback failed is always lost.
             if (dirty[sector] && dice.Chance(0.5))
             {
                 newest.CopyTo(stable);
@@ -184,7 +188,7 @@ internal sealed class Medium
         return lost;
     }
 
-    /// <summary>What a backup of the powered-off machine would hold.</summary>
+    /// <summary>Copies the durable content, as an offline backup does.</summary>
     public Medium Copy()
     {
         Heal(0, LengthBytes);

@@ -2,25 +2,24 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>The kind of volume, guest and cluster that a seed is about.</summary>
+/// <summary>The configuration of volume, guest and cluster, drawn from the seed.</summary>
 internal sealed record Profile
 {
     public required bool IsLatestWrite { get; init; }
 
     public required long DiskBytes { get; init; }
 
-    /// <summary>Agreed on with the peer; false: an older version on one side, or a QEMU.</summary>
+    /// <summary>The connection has the checkpoint extension. False simulates QEMU or an older agent.</summary>
     public required bool CarriesCheckpoints { get; init; }
 
-    /// <summary>Generations, activity log and dirty map; false: an older version on one side.</summary>
+    /// <summary>The peers exchange lineages. False simulates an older agent.</summary>
     public required bool KeepsLineage { get; init; }
 
-    /// <summary>Null: the volume takes no checkpoints.</summary>
+    /// <summary>Null if the volume takes no checkpoints.</summary>
     public required TimeSpan? CheckpointInterval { get; init; }
 
     public required TimeSpan HeartbeatTimeout { get; init; }
 
-    /// <summary>A forward unanswered for so long is lost.</summary>
     public required TimeSpan PeerTimeout { get; init; }
 
     public required long BufferBytes { get; init; }
@@ -35,21 +34,20 @@ internal sealed record Profile
 
     public required long ResyncSettleBytes { get; init; }
 
-    /// <summary>Requests that a server leaves with its device, and that a primary has on the wire.</summary>
+    /// <summary>Maximum number of requests in flight per server connection.</summary>
     public required int ServerRequests { get; init; }
 
     public required int LinkRequests { get; init; }
 
-    /// <summary>0: no limit.</summary>
+    /// <summary>Zero means no limit.</summary>
     public required long VerifyBytesPerSecond { get; init; }
 
-    /// <summary>Blocks of the secondary's disk may change silently. Only if no old content is saved while the copy is in sync: it would be rotten too.</summary>
+    /// <summary>Silent corruption is injected only without checkpoints, because copy-before-write would spread it.</summary>
     public bool MayRot => CheckpointInterval is null;
 
-    /// <summary>There is a place for the second copy to go to.</summary>
     public required bool HasThirdNode { get; init; }
 
-    /// <summary>How often a call comes twice, all the time.</summary>
+    /// <summary>Probability that a call is delivered twice.</summary>
     public required double RepeatsCalls { get; init; }
 
     public IReadOnlyList<string> Nodes => HasThirdNode ? ["node-a", "node-b", "node-c"] : ["node-a", "node-b"];

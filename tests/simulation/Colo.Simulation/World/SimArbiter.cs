@@ -4,17 +4,17 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>The one record, and what faults do to whoever keeps it: an outage, answers that are lost, slowness.</summary>
+/// <summary>Stores the volume record. It can be down, slow, or lose its replies.</summary>
 internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
 {
     public const string Node = "arbiter";
 
     private readonly List<VolumeRecord> former = [];
 
-    /// <summary>As the product wrote it last, whatever became of it since.</summary>
+    /// <summary>The record that the product wrote last.</summary>
     public VolumeRecord? Record { get; private set; }
 
-    /// <summary>What is there to read: gone, or an old copy, after a fault.</summary>
+    /// <summary>The record that a read returns. After a fault it may be missing or outdated.</summary>
     public VolumeRecord? Stored { get; private set; }
 
     public bool IsDown { get; set; }
@@ -30,10 +30,10 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
 
     public bool LosesThisAnswer() => dice.Chance(LosesAnswers);
 
-    /// <summary>Someone replaced the status of the object and left the record out.</summary>
+    /// <summary>Simulates a status update that omits the record.</summary>
     public void Lose() => Stored = null;
 
-    /// <summary>Someone restored the object from a backup.</summary>
+    /// <summary>Simulates a restore from a backup.</summary>
     public void Restore(Dice which) => Stored = which.Pick(former);
 
     public RecordChange Create(VolumeRecord first)
@@ -60,37 +60,39 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
 
     private void Set(VolumeRecord next, string by)
     {
-        trace.Say($"record {next.Revision}: term {next.Term} primary {next.Primary} secondary {next.Secondary} {next.SecondaryState} by {by}");
+        trace.Log(
+            $"record {next.Revision}: term {next.Term} primary {next.Primary} secondary {next.Secondary} {next.SecondaryState} by {by}");
         rules.Changed(Record, Stored, next);
         former.Add(next);
         (Record, Stored) = (next, next);
     }
 }
 
-/// <summary>The way of one process to the record. No answer, for whatever reason, is an IOException after a while.</summary>
+/// <summary>A process's connection to the arbiter. A request without a reply times out with an IOException.</summary>
 internal sealed class SimRecordStore(SimProcess process, string node, SimNetwork network, SimArbiter arbiter) : IVolumeRecordStore
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(2);
 
     public string Location => "the simulated arbiter";
 
-    /// <summary>Told of each change that is asked for.</summary>
-    public Action<VolumeRecord, VolumeRecord>? Asking { get; init; }
+    /// <summary>Called before each update is sent.</summary>
+    public Action<VolumeRecord, VolumeRecord>? BeforeUpdate { get; init; }
 
     public Task<VolumeRecord?> ReadAsync(CancellationToken token) => AskAsync(() => arbiter.Stored, TimeSpan.Zero, token);
 
-    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => AskAsync(() => arbiter.Create(first), TimeSpan.Zero, token);
+    public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) =>
+        AskAsync(() => arbiter.Create(first), TimeSpan.Zero, token);
 
     public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
     {
-        Asking?.Invoke(expected, next);
+        BeforeUpdate?.Invoke(expected, next);
         TimeSpan delay = process.IsDead ? TimeSpan.Zero : arbiter.DelayOfUpdate?.Invoke(node, expected, next) ?? TimeSpan.Zero;
         return AskAsync(() => arbiter.Replace(expected, next, process.Name), delay, token);
     }
 
     public Task DeleteAsync(CancellationToken token) => throw new NotSupportedException();
 
-    private async Task<T> AskAsync<T>(Func<T> question, TimeSpan delay, CancellationToken token)
+    private async Task<T> AskAsync<T>(Func<T> request, TimeSpan delay, CancellationToken token)
     {
         TaskCompletionSource<T> answer = new();
         Engine.Engine engine = process.Engine;
@@ -103,7 +105,7 @@ internal sealed class SimRecordStore(SimProcess process, string node, SimNetwork
                     return;
                 }
 
-                T said = question();
+                T said = request();
                 if (!network.IsCut(SimArbiter.Node, node) && !arbiter.LosesThisAnswer())
                 {
                     engine.After(network.Delay(SimArbiter.Node, node), () => process.Do(() => answer.TrySetResult(said)));
@@ -111,7 +113,7 @@ internal sealed class SimRecordStore(SimProcess process, string node, SimNetwork
             });
         }
 
-        engine.After(Patience, () => process.Do(() =>
+        engine.After(RequestTimeout, () => process.Do(() =>
         {
             if (answer.TrySetException(new IOException("the arbiter does not answer")))
             {

@@ -3,7 +3,7 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>What is wrong with a disk now; faults switch it on and off.</summary>
+/// <summary>The active faults of a disk.</summary>
 internal sealed class DiskFaults
 {
     public double ReadFails { get; set; }
@@ -18,53 +18,55 @@ internal sealed class DiskFaults
 
     public bool Hangs { get; set; }
 
-    /// <summary>The small files beside the disk do not hang.</summary>
-    public bool IsProbeWell { get; set; }
+    /// <summary>The pool's probe and the state files still respond while the disk hangs.</summary>
+    public bool ProbeResponds { get; set; }
 
-    /// <summary>A flush has failed, and whoever has the disk open will hear so until it is opened anew.</summary>
+    /// <summary>A flush has failed. All flushes fail until the disk is reopened.</summary>
     public bool HasFailedFlush { get; set; }
 
-    /// <summary>What waits for a hung disk to go on.</summary>
+    /// <summary>Requests that wait for the hung disk.</summary>
     public List<Action> Hung { get; } = [];
 
-    /// <summary>When the first of them came.</summary>
+    /// <summary>When the oldest hung request arrived.</summary>
     public TimeSpan HungSince { get; private set; }
 
-    public void Hang(Action goOn, TimeSpan now)
+    public void Hang(Action resume, TimeSpan now)
     {
         HungSince = Hung.Count == 0 ? now : HungSince;
-        Hung.Add(goOn);
+        Hung.Add(resume);
     }
 
     public void Clear()
     {
         (ReadFails, WriteFails, FlushFails, IsFull, Slowness, Hangs) = (0, 0, 0, 0, TimeSpan.Zero, false);
-        (HasFailedFlush, IsProbeWell) = (false, false);
+        (HasFailedFlush, ProbeResponds) = (false, false);
     }
 }
 
-/// <summary>A process's open file on a <see cref="Medium"/>. A request answers at once, or after a while; one that is under way when the process is
-/// killed may be carried out, in part or not at all.</summary>
+/// <summary>
+/// An open file on a <see cref="Medium"/>. Requests complete at once or after a delay. If the process is killed, a write in flight is
+/// applied fully, partly or not at all.
+/// </summary>
 internal sealed class SimDisk : IBlockDevice
 {
     private readonly SimProcess process;
     private readonly Medium medium;
     private readonly DiskFaults faults;
     private readonly Dice dice;
-    private readonly List<(long Offset, byte[] Content)> underWay = [];
+    private readonly List<(long Offset, byte[] Content)> inFlight = [];
     private FailedWriteback? failedWriteback;
 
     public SimDisk(SimProcess process, Medium medium, DiskFaults faults, Dice dice)
     {
         (this.process, this.medium, this.faults, this.dice) = (process, medium, faults, dice);
-        process.WhenKilled(LeaveWhatIsUnderWay);
+        process.WhenKilled(TearWritesInFlight);
     }
 
     public long LengthBytes => medium.LengthBytes;
 
     public bool HasFailedFlush { get; private set; }
 
-    /// <summary>Called when a flush fails: what it should have made durable is lost with the next power loss, whatever later flushes answer.</summary>
+    /// <summary>Called when a flush fails. The next power loss drops its sectors, even if later flushes succeed.</summary>
     public Action? FlushFailed { get; init; }
 
     public DeviceCapabilities Capabilities { get; } = new(PreferredBlockBytes: 4096);
@@ -72,6 +74,9 @@ internal sealed class SimDisk : IBlockDevice
     /// <summary>Fails the writeback of all dirty sectors. As in Linux, only the next flush reports the error.</summary>
     /// <param name="isEvicted">While it returns true, a read of these sectors returns their older content.</param>
     public void FailWriteback(Func<bool> isEvicted) => failedWriteback = new(medium.DirtySectors(), medium.Writes, isEvicted);
+
+    /// <summary>Sectors for which a read has returned older content.</summary>
+    public HashSet<int> Reverted { get; } = [];
 
     public void CancelFailedWriteback() => failedWriteback = null;
 
@@ -138,6 +143,7 @@ internal sealed class SimDisk : IBlockDevice
             if (at >= 0 && at < read.Length && !medium.IsWrittenSince(sector, failed.Writes))
             {
                 medium.StableSector(sector).CopyTo(read[(int)at..]);
+                Reverted.Add(sector);
             }
         }
     }
@@ -145,10 +151,10 @@ internal sealed class SimDisk : IBlockDevice
     private ValueTask<BlockStatus> PutAsync(long offset, byte[] content, RequestFlags flags)
     {
         (long Offset, byte[] Content) write = (offset, content);
-        underWay.Add(write);
+        inFlight.Add(write);
         return DoAsync(() =>
         {
-            underWay.Remove(write);
+            inFlight.Remove(write);
             if (dice.Chance(faults.IsFull))
             {
                 return BlockStatus.NoSpace;
@@ -167,7 +173,7 @@ internal sealed class SimDisk : IBlockDevice
 
     private BlockStatus Flush(int[] sectors)
     {
-        // As RawFile: a failure is never forgotten, because the system tells it once and drops the pages.
+        // The failure is sticky, as in RawFile, because Linux reports it only once.
         if (HasFailedFlush)
         {
             return BlockStatus.IoError;
@@ -175,7 +181,7 @@ internal sealed class SimDisk : IBlockDevice
 
         if (dice.Chance(faults.FlushFails) || failedWriteback is not null)
         {
-            medium.GiveUp(sectors);
+            medium.MarkClean(sectors);
             HasFailedFlush = faults.HasFailedFlush = true;
             FlushFailed?.Invoke();
             return BlockStatus.IoError;
@@ -195,7 +201,7 @@ internal sealed class SimDisk : IBlockDevice
 
         if (least == default && !faults.Hangs && faults.Slowness == default && dice.Chance(0.3))
         {
-            // The page cache had it.
+            // A page cache hit.
             return new(what());
         }
 
@@ -213,14 +219,14 @@ internal sealed class SimDisk : IBlockDevice
         return new(answered.Task);
     }
 
-    private void LeaveWhatIsUnderWay()
+    private void TearWritesInFlight()
     {
-        foreach ((long offset, byte[] content) in underWay)
+        foreach ((long offset, byte[] content) in inFlight)
         {
             Put(offset, content, dice.Below((content.Length / Medium.SectorBytes) + 1));
         }
 
-        underWay.Clear();
+        inFlight.Clear();
     }
 
     private void Put(long offset, byte[] content, int sectors)

@@ -6,7 +6,7 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>The grains of one buffer, in a machine's memory: they outlive the process, not the machine.</summary>
+/// <summary>The grains of one buffer. They survive a crash of the process, but not a power loss.</summary>
 internal sealed class OverlayFile
 {
     public Dictionary<long, byte[]> Grains { get; } = [];
@@ -15,7 +15,7 @@ internal sealed class OverlayFile
     public long DataGrains { get; set; }
 }
 
-/// <summary>What a machine keeps in memory for its epoch stores, and the record that says which pair counts.</summary>
+/// <summary>A machine's checkpoint buffers, and the record that names the current pair.</summary>
 internal sealed class BufferMemory
 {
     public SortedDictionary<long, (OverlayFile Hidden, OverlayFile Active)> Pairs { get; } = [];
@@ -27,7 +27,7 @@ internal sealed class BufferMemory
     /// <summary>The disk that the buffers belong to.</summary>
     public Medium? RecordDisk { get; set; }
 
-    /// <summary>A tmpfs that is full.</summary>
+    /// <summary>The tmpfs is full.</summary>
     public bool IsFull { get; set; }
 
     /// <summary>The checksum of the record is wrong.</summary>
@@ -42,12 +42,16 @@ internal sealed class BufferMemory
     }
 }
 
-/// <summary>As the agent's EpochStore, on <see cref="BufferMemory"/>.</summary>
-internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Medium? disk, string boot, long lengthBytes, Dice dice) : IBufferStore
+/// <summary>Simulates the agent's buffer store on <see cref="BufferMemory"/>.</summary>
+internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Medium? disk, string boot, long lengthBytes, Dice dice)
+    : IBufferStore
 {
     public EpochRecord Read() =>
         memory.IsRotten ? throw new StateFileException(StateFileError.Torn, "epoch", "its checksum is wrong")
-        : memory.RecordDisk == disk && (memory.RecordBoot.StartsWith(boot, StringComparison.Ordinal) || memory.Record.Phase == EpochPhase.Done) ? memory.Record : EpochRecord.None;
+        : memory.RecordDisk == disk
+            && (memory.RecordBoot.StartsWith(boot, StringComparison.Ordinal) || memory.Record.Phase == EpochPhase.Done)
+            ? memory.Record
+            : EpochRecord.None;
 
     public ValueTask<EpochRecord> ReadAsync() => new(Read());
 
@@ -105,12 +109,11 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
     private SimOverlay Open(OverlayFile file) => new(process, file, memory, lengthBytes, dice);
 }
 
-/// <summary>One buffer, open in a process.</summary>
 internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMemory memory, long lengthBytes, Dice dice) : IOverlayDevice
 {
     public const int Grain = 4096;
 
-    /// <summary>A grain that holds zeroes takes no room in a qcow2 image.</summary>
+    /// <summary>A grain of zeroes takes no space, as in a qcow2 image.</summary>
     private static readonly byte[] Zeroes = new byte[Grain];
 
     public int GrainBytes => Grain;

@@ -5,21 +5,20 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>As the agent's LineageStore, on <see cref="LineageFiles"/>. Fails as the disk beside it does. What it is given to write is looked
-/// at by the checks.</summary>
+/// <summary>Simulates the agent's LineageStore. It shares the disk's faults, and passes each write to the checks.</summary>
 internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : ILineageStore
 {
     private readonly Dice dice = parts.World.DiskDice(parts.Machine);
 
     public ValueTask<LineageRecord> ReadAsync()
     {
-        RequireWhole(files.IsRecordRotten, "lineage.state");
+        ThrowIfCorrupt(files.IsRecordRotten, "lineage.state");
         return new(files.Record);
     }
 
     public ValueTask WriteAsync(LineageRecord record)
     {
-        RequireOrder();
+        ThrowIfFailing();
         parts.World.Clearing.Writes(parts.Machine, files, record);
         files.Record = record;
         return ValueTask.CompletedTask;
@@ -27,13 +26,13 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
 
     public ValueTask<IReadOnlyList<int>> ReadActivityAsync()
     {
-        RequireWhole(files.IsActivityRotten, "lineage.map");
+        ThrowIfCorrupt(files.IsActivityRotten, "lineage.map");
         return new(files.Activity);
     }
 
     public ValueTask WriteActivityAsync(IReadOnlyList<int> extents)
     {
-        RequireOrder();
+        ThrowIfFailing();
         files.Activity = [.. extents];
         return ValueTask.CompletedTask;
     }
@@ -46,7 +45,7 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
 
     public void WriteMap(long offsetBytes, ReadOnlySpan<byte> source)
     {
-        RequireOrder();
+        ThrowIfFailing();
         parts.World.Clearing.Writes(parts.Machine, files, offsetBytes, source);
         files.Write(offsetBytes, source);
     }
@@ -55,11 +54,11 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
     {
         (long Number, byte[] Map) begun = files.BeginSync();
         await parts.Process.Time.DelayAsync(TimeSpan.FromMicroseconds(100 + dice.Below(600)) + parts.Machine.Disk.Slowness);
-        RequireOrder();
+        ThrowIfFailing();
         files.EndSync(begun);
     }
 
-    private static void RequireWhole(bool isRotten, string file)
+    private static void ThrowIfCorrupt(bool isRotten, string file)
     {
         if (isRotten)
         {
@@ -67,7 +66,7 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
         }
     }
 
-    private void RequireOrder()
+    private void ThrowIfFailing()
     {
         if (parts.Process.IsDead)
         {

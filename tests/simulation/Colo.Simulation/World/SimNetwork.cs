@@ -4,14 +4,14 @@ using Colo.Simulation.Engine;
 namespace Colo.Simulation.World;
 
 /// <summary>
-/// The wires between machines, each direction for itself: delays, cuts, and what TCP makes of them. Bytes that a cut holds up are sent again
-/// when it is healed, so that an old primary's last packets may arrive long after its term has ended.
+/// A TCP network with delays and one-way partitions. Blocked bytes are retransmitted when a partition heals, so the packets of a former
+/// primary may arrive long after its term.
 /// </summary>
-internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, Func<string, string, Wire> watch)
+internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Func<string, string, Wire> watch)
 {
     public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(3);
 
-    /// <summary>What the replication listener asks of its kernel (TCP keepalive): the other machine was not heard for so long.</summary>
+    /// <summary>The TCP keepalive timeout of a replication connection.</summary>
     public static readonly TimeSpan PeerSilence = TimeSpan.FromSeconds(8);
 
     private readonly HashSet<(string From, string To)> cut = [];
@@ -20,7 +20,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
     private readonly HashSet<string> machinesDown = new(StringComparer.Ordinal);
     private long connections;
 
-    /// <summary>Added to each message between machines while a fault wants it so.</summary>
+    /// <summary>Added to each message between machines.</summary>
     public TimeSpan ExtraDelay { get; set; }
 
     public Engine.Engine Engine => engine;
@@ -38,16 +38,17 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
         }
     }
 
-    public bool IsCut(string from, string to) => from != to && (cut.Contains((from, to)) || machinesDown.Contains(to) || machinesDown.Contains(from));
+    public bool IsCut(string from, string to) =>
+        from != to && (cut.Contains((from, to)) || machinesDown.Contains(to) || machinesDown.Contains(from));
 
     public void MachineDown(string node) => machinesDown.Add(node);
 
     public void MachineUp(string node) => machinesDown.Remove(node);
 
-    /// <summary>Between two nodes (or a node and the arbiter); on one machine next to nothing.</summary>
     public TimeSpan Delay(string from, string to) => from == to
         ? TimeSpan.FromMicroseconds(5 + dice.Below(20))
-        : TimeSpan.FromMicroseconds(60 + dice.Below(400)) + (dice.Chance(0.01) ? TimeSpan.FromMilliseconds(dice.Below(40)) : TimeSpan.Zero) + ExtraDelay;
+        : TimeSpan.FromMicroseconds(60 + dice.Below(400)) + (dice.Chance(0.01) ? TimeSpan.FromMilliseconds(dice.Below(40)) : TimeSpan.Zero)
+            + ExtraDelay;
 
     public void Listen(SimProcess owner, string node, string port, Action<SimStream> accept)
     {
@@ -63,7 +64,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
         }
     }
 
-    /// <summary>On a fiber, which waits: connected, or refused, or out of patience.</summary>
+    /// <summary>Blocks the calling fiber until the connection is made, is refused or times out.</summary>
     public SimStream Dial(SimProcess from, string node, string to, string port)
     {
         Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("only a connection's own thread dials");
@@ -118,9 +119,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
 
     public void Forget(SimStream stream) => streams.Remove(stream);
 
-    public void Say(string line) => trace.Say(line);
-
-    /// <summary>The process is gone, its kernel is not: every peer learns it at once.</summary>
+    /// <summary>Closes the connections of a dead process, as its kernel does.</summary>
     public void Reset(SimProcess process)
     {
         foreach (SimStream stream in streams.ToArray().Where(s => s.Owner == process))
@@ -129,7 +128,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
         }
     }
 
-    /// <summary>The machine is gone: nobody is told anything.</summary>
+    /// <summary>Drops the connections of a dead machine without notifying their peers.</summary>
     public void Vanish(string node)
     {
         foreach (SimStream stream in streams.ToArray().Where(s => s.Node == node))
@@ -138,7 +137,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
         }
     }
 
-    /// <summary>What the present connections from one node to another send does not arrive until the returned action is called.</summary>
+    /// <summary>Delays the data of the existing connections between two nodes until the returned action is called.</summary>
     public Action HoldBack(string from, string to)
     {
         SimStream[] held = [.. streams.Where(s => s.Node == from && s.PeerNode == to)];
@@ -156,8 +155,7 @@ internal sealed class SimNetwork(Engine.Engine engine, Dice dice, Trace trace, F
         };
     }
 
-    /// <summary>The same for all connections of a process. The first action ends them, as when their process is killed; the second one
-    /// lets arrive what they had sent.</summary>
+    /// <summary>Delays the data of all connections of a process. Kill closes them, and Deliver releases the data.</summary>
     public (Action Kill, Action Deliver) HoldBackAll(SimProcess client)
     {
         SimStream[] held = [.. streams.Where(s => s.Owner == client)];

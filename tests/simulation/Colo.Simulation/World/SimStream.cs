@@ -4,7 +4,7 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
-/// <summary>One end of a simulated TCP connection. Sending never waits; reading waits on the fiber that reads.</summary>
+/// <summary>One end of a simulated TCP connection. A send never blocks. A read blocks the calling fiber.</summary>
 internal sealed class SimStream(SimNetwork network, SimProcess owner, string node, string peerNode, string name)
     : Stream, INonBlockingSend, IAbortable
 {
@@ -34,7 +34,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
 
     public string Name => name;
 
-    /// <summary>Hears what both ends say.</summary>
+    /// <summary>Checks the messages in both directions.</summary>
     public Wire? Watched { get; set; }
 
     public bool IsClient { get; set; }
@@ -122,7 +122,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
             throw new IOException($"{name}: broken pipe");
         }
 
-        Watched?.Says(IsClient, buffer);
+        Watched?.Observe(IsClient, buffer);
         sentBytes += buffer.Length;
         byte[] bytes = buffer.ToArray();
         if (IsHeldUp)
@@ -139,7 +139,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
         return buffer.Length;
     }
 
-    /// <summary>This connection loses what it sends, as on a path that drops large packets; keepalives and other connections pass.</summary>
+    /// <summary>Holds back sent data, as a path that drops large packets does. Keepalives and other connections pass.</summary>
     public void HoldBack() => isHeldBack = true;
 
     public void LetThrough()
@@ -148,7 +148,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
         SendHeldUp();
     }
 
-    /// <summary>The way is free again: the kernel sends what was lost, also after the socket was closed.</summary>
+    /// <summary>Retransmits the held data. The kernel does that even after the socket was closed.</summary>
     public void SendHeldUp()
     {
         if (isHeldBack || network.IsCut(node, peerNode))
@@ -198,7 +198,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
         reader?.ResumeSoon();
     }
 
-    /// <summary>Its machine is gone without a word.</summary>
+    /// <summary>Closes this end without notifying the peer.</summary>
     public void Vanish()
     {
         isClosed = true;
@@ -206,7 +206,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
         peer?.WatchSilence();
     }
 
-    /// <summary>By a middlebox, or by the kernel that has lost patience.</summary>
+    /// <summary>Resets the connection, as a middlebox or a keepalive timeout does.</summary>
     public void Break()
     {
         if (!isReset && !isClosed)
@@ -242,7 +242,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
 
     private void Send(Action arrival)
     {
-        // In order: nothing overtakes what was sent before.
+        // TCP delivers in order.
         long at = Math.Max(network.Engine.Now + network.Delay(node, peerNode).Ticks, notBefore);
         notBefore = at;
         network.Engine.After(new TimeSpan(at - network.Engine.Now), arrival);
@@ -252,7 +252,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
     {
         if (isClosed || isReset)
         {
-            // Who sends to nobody is told so.
+            // A closed socket replies with a reset.
             peer?.Break();
             return;
         }
@@ -275,7 +275,7 @@ internal sealed class SimStream(SimNetwork network, SimProcess owner, string nod
         });
     }
 
-    /// <summary>The kernel's keepalive: where the peer's machine stays silent, the connection is broken here.</summary>
+    /// <summary>Resets the connection if the peer stays unreachable for the keepalive timeout.</summary>
     private void WatchSilence()
     {
         if (silenceWatched || isClosed)

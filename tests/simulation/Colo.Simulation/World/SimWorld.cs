@@ -31,14 +31,16 @@ internal sealed class SimWorld : IDisposable
         Profile = Profile.Of(seed);
         Engine = new(() => isOver);
         Trace = new(Engine, keep: 400, live);
-        Network = new(Engine, NewDice("network"), Trace, (port, name) => new Wire(name, port == SimAgent.ReplicationPort ? Profile.LinkRequests : Guest.MaxInFlight, Violated));
+        Network = new(
+            Engine, NewDice("network"),
+            (port, name) => new Wire(name, port == SimAgent.ReplicationPort ? Profile.LinkRequests : Guest.MaxInFlight, Violated));
         Registers = new((int)(Profile.DiskBytes / Medium.SectorBytes));
         (Forced, Verifies) = (new(this), new(this));
-        Arbiter = new(NewDice("arbiter"), new RecordRules(Violated, Filled, this), Trace);
+        Arbiter = new(NewDice("arbiter"), new RecordRules(Violated, Synced, this), Trace);
         Checkpoints = new(this, Registers);
-        (Alone, Clearing, Ancestry) = (new(this), new(this), new(this));
+        (Acknowledgements, Clearing, Ancestry) = (new(this), new(this), new(this));
         (CallDice, RepeatsCalls) = (NewDice("calls"), Profile.RepeatsCalls);
-        Lives = new(this, Registers, Checkpoints);
+        Promotions = new(this, Registers, Checkpoints);
         Machines = [.. Profile.Nodes.Select(n => new Machine(n))];
         Guests = [.. Machines.Select(m => new Guest(this, m))];
         Volume = new ReplicatedVolume
@@ -82,27 +84,27 @@ internal sealed class SimWorld : IDisposable
 
     public CheckpointChecks Checkpoints { get; }
 
-    public Lives Lives { get; }
+    public Promotions Promotions { get; }
 
     public ForcedFailovers Forced { get; }
 
     public VerifyChecks Verifies { get; }
 
-    public AloneChecks Alone { get; }
+    public AcknowledgementChecks Acknowledgements { get; }
 
     public ClearingChecks Clearing { get; }
 
     public AncestryChecks Ancestry { get; }
 
-    /// <summary>How often a call is delivered a second time.</summary>
+    /// <summary>Probability that a call is delivered twice.</summary>
     public double RepeatsCalls { get; set; }
 
     public Dice CallDice { get; }
 
-    /// <summary>Nodes that shall hold no replica.</summary>
+    /// <summary>Nodes that are excluded from placement.</summary>
     public HashSet<string> Excluded { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>What the operator knows of the nodes; null: of nothing but their names.</summary>
+    /// <summary>The operator's facts about the nodes. Null if it knows only their names.</summary>
     public IReadOnlyList<NodeFacts>? Candidates => !Profile.HasThirdNode ? null :
     [
         .. Machines.Select(m => new NodeFacts(m.Node)
@@ -113,7 +115,7 @@ internal sealed class SimWorld : IDisposable
         }),
     ];
 
-    /// <summary>The other one of the recorded two; any other one, before there is a record.</summary>
+    /// <summary>The other node in the record, or any other node if there is no record.</summary>
     public Machine PeerOf(Machine machine) =>
         Machines.FirstOrDefault(m => m != machine && (m.Node == Arbiter.Record?.Primary || m.Node == Arbiter.Record?.Secondary))
         ?? Machines.First(m => m != machine);
@@ -156,7 +158,7 @@ internal sealed class SimWorld : IDisposable
 
     public string NewGeneration() => $"g{++generations}";
 
-    /// <summary>Of contents; of the seed, so that a trace is the same each time.</summary>
+    /// <summary>Generation IDs are sequential, so that the trace is repeatable.</summary>
     public Replication.GenerationId NextContent() => new(new Guid(0, 0, 0, BitConverter.GetBytes(++contents)));
 
     public int NextValue() => ++values;
@@ -179,7 +181,7 @@ internal sealed class SimWorld : IDisposable
         }
     }
 
-    /// <summary>A task that runs beside the events: what it throws while its process lives ends the run.</summary>
+    /// <summary>Fails the run if the task throws while its process is alive.</summary>
     public void Own(SimProcess process, Task task) => _ = task.ContinueWith(
         ended =>
         {
@@ -197,7 +199,7 @@ internal sealed class SimWorld : IDisposable
         if (Violation is null)
         {
             Violation = what;
-            Trace.Say($"VIOLATED {what.Message}");
+            Trace.Log($"VIOLATED {what.Message}");
             Coverage.Count($"violated:{what.Promise}");
             isOver = true;
         }
@@ -205,7 +207,6 @@ internal sealed class SimWorld : IDisposable
 
     public void End() => isOver = true;
 
-    /// <summary>Ends every thread that is left.</summary>
     public void KillAll()
     {
         foreach (SimProcess process in processes)
@@ -214,19 +215,20 @@ internal sealed class SimWorld : IDisposable
         }
     }
 
-    /// <summary>The last checkpoint is lost: a person takes the disk as it is.</summary>
+    /// <summary>The user switches to LatestWrite, because the last checkpoint is lost.</summary>
     public void TakeLatestWrite()
     {
-        Trace.Say("a person asks for the recovery point LatestWrite");
+        Trace.Log("the user asks for the recovery point LatestWrite");
         Coverage.Count("end:last checkpoint given up");
-        Volume = Volume with { Spec = Volume.Spec with { Failover = Volume.Spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } } };
+        Volume = Volume with { Spec =
+            Volume.Spec with { Failover = Volume.Spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } } };
     }
 
     public void Settle(VolumeIntent judged, IEnumerable<SettledRequest> settled)
     {
         foreach (SettledRequest request in settled)
         {
-            Trace.Say($"request {request.Verb} {(request.Done ? "done" : "refused")}: {request.Message}");
+            Trace.Log($"request {request.Verb} {(request.Done ? "done" : "refused")}: {request.Message}");
             Coverage.Count($"request:{request.Verb} {(request.Done ? "done" : "refused")}");
             Intent = request.Verb switch
             {
@@ -242,12 +244,12 @@ internal sealed class SimWorld : IDisposable
 
     public void Dispose() => Trace.Dispose();
 
-    /// <summary>A copy is whole: what its disk had lost before has been written again.</summary>
-    private void Filled(Contracts.VolumeRecord record)
+    /// <summary>Called when the record becomes InSync. Checks that both copies are equal.</summary>
+    private void Synced(Contracts.VolumeRecord record)
     {
         (Machine primary, Machine secondary) = (Machine(record.Primary), Machine(record.Secondary));
         secondary.HasLostWrites = false;
-        Forced.Filled(primary.Node, secondary.Node);
+        Forced.Synced(primary.Node, secondary.Node);
         if (!EqualCopies.AreComparable(this, primary, secondary) || primary.State!.Spec.Term != record.Term)
         {
             return;
@@ -257,7 +259,9 @@ internal sealed class SimWorld : IDisposable
         Coverage.Count("check:9 equal when recorded");
         foreach (int sector in EqualCopies.Differing(this, primary, secondary, 0, primary.Medium!.Sectors, stable: false, Registers.Now))
         {
-            Violated(new("9 the replicas are equal", $"sector {sector} of {secondary.Node} is not that of {primary.Node}, and the record says InSync"));
+            Violated(new(
+                "9 the replicas are equal",
+                $"sector {sector} of {secondary.Node} is not that of {primary.Node}, and the record says InSync"));
             return;
         }
     }

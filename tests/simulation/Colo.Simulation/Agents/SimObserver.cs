@@ -4,8 +4,8 @@ using Rep = Colo.Replication;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>What a replica reports: to the agent's status, and to the coverage and the checks.</summary>
-internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news) : IReplicationObserver
+/// <summary>Passes a replica's events to the agent's status, the coverage and the checks.</summary>
+internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver inner) : IReplicationObserver
 {
     private readonly string name = role == Role.Primary ? "primary" : "secondary";
     private ReplicationState state = ReplicationState.None;
@@ -13,24 +13,24 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news)
 
     public void ErrorReported(Rep.LatchedError error, bool latched)
     {
-        news.ErrorReported(error, latched);
+        inner.ErrorReported(error, latched);
         Count($"error:{(int)error.Number} {error.Number}");
     }
 
     public void StateChanged(ReplicationState next)
     {
-        news.StateChanged(next);
+        inner.StateChanged(next);
         Count($"state:{name} {state}->{next}");
         state = next;
     }
 
     public void ServeStateChanged(ServeState next, string reason)
     {
-        news.ServeStateChanged(next, reason);
+        inner.ServeStateChanged(next, reason);
         Count($"serve:{serve}->{next}");
         if (next == ServeState.Degraded)
         {
-            // From here on it reads the record once a second.
+            // A degraded primary polls the record once a second.
             parts.Process.UninformedUntil = parts.Process.Engine.Elapsed;
         }
 
@@ -45,16 +45,17 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news)
 
     public void RecordChanged(VolumeRecord record)
     {
-        news.RecordChanged(record);
-        if (record.SecondaryState != SecondaryState.InSync && record.Primary == parts.Node && !parts.Process.IsDead && record.Term == parts.World.Lives.Term)
+        inner.RecordChanged(record);
+        if (record.SecondaryState != SecondaryState.InSync && record.Primary == parts.Node && !parts.Process.IsDead
+            && record.Term == parts.World.Promotions.Term)
         {
-            parts.World.Lives.ServesWhatItHas(parts.Machine);
+            parts.World.Promotions.AcceptLostWrites(parts.Machine);
         }
     }
 
     public void Checkpointed(CheckpointReport report)
     {
-        news.Checkpointed(report);
+        inner.Checkpointed(report);
         if (parts.Process.IsDead)
         {
             return;
@@ -63,19 +64,19 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news)
         Count($"event:{name} checkpoint");
         if (role == Role.Primary)
         {
-            parts.World.Checkpoints.Told(parts.Machine, report);
+            parts.World.Checkpoints.Confirmed(parts.Machine, report);
         }
         else if (parts.Machine.Agent!.Volume.Secondary is { } secondary)
         {
-            parts.World.Checkpoints.Closed(parts.Machine, secondary.Replica, report);
+            parts.World.Checkpoints.Closed(parts.Machine, secondary.Replica);
         }
     }
 
-    public void CheckpointWanted(CheckpointReason reason) => news.CheckpointWanted(reason);
+    public void CheckpointWanted(CheckpointReason reason) => inner.CheckpointWanted(reason);
 
     public void ResyncChanged(Rep.ResyncProgress progress)
     {
-        news.ResyncChanged(progress);
+        inner.ResyncChanged(progress);
         if (parts.Process.IsDead)
         {
             return;
@@ -83,8 +84,8 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news)
 
         if (progress.Mode != Rep.AttachMode.Recopy)
         {
-            // The resync copies this disk over the secondary, so the writes that it lost with its power are now lost on both.
-            parts.World.Lives.ServesWhatItHas(parts.Machine);
+            // The resync overwrites the secondary, so writes that this disk lost in a power loss are now lost on both.
+            parts.World.Promotions.AcceptLostWrites(parts.Machine);
         }
         else if (progress.State == Rep.ResyncState.Completed)
         {
@@ -94,7 +95,7 @@ internal sealed class SimNews(AgentParts parts, Role role, ReplicaObserver news)
 
     public void VerifyEnded(Rep.VerifyProgress progress)
     {
-        news.VerifyEnded(progress);
+        inner.VerifyEnded(progress);
         if (!parts.Process.IsDead)
         {
             parts.World.Verifies.Ended(parts.Machine, progress);

@@ -5,32 +5,28 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
 
-/// <summary>
-/// The guest's disk from one promotion to the next: at each one the whole disk that is about to be served is read, and every sector must be
-/// what the recovery point promises. Invariants 2, 3 and 8.
-/// </summary>
-internal sealed class Lives(SimWorld world, Registers registers, CheckpointChecks checkpoints)
+/// <summary>Invariants 2, 3 and 8: reads the whole disk at each promotion, and checks every sector against the recovery point.</summary>
+internal sealed class Promotions(SimWorld world, Registers registers, CheckpointChecks checkpoints)
 {
     private const int PieceBytes = 64 << 10;
     private const int Tries = 40;
 
-    /// <summary>Of the newest primary that has been promoted.</summary>
+    /// <summary>Term of the last promotion.</summary>
     public long Term { get; private set; } = 1;
 
-    /// <summary>Simulated time of its promotion.</summary>
     public TimeSpan PromotedAt { get; private set; }
 
     /// <summary>A failover has served the last checkpoint. Later writes are gone, also from the copy of a former primary.</summary>
-    public bool HasGoneBack { get; private set; }
+    public bool HasRolledBack { get; private set; }
 
-    /// <summary>No other copy can give back what this disk lost with its power. If its secondary could, the primary must not serve without it.</summary>
-    public void ServesWhatItHas(Machine machine)
+    /// <summary>Allows the loss of unflushed writes after a power loss. Called only when no other copy can restore them.</summary>
+    public void AcceptLostWrites(Machine machine)
     {
         if (machine.HasLostWrites)
         {
             machine.HasLostWrites = false;
             registers.LosePower();
-            world.Trace.Say($"{machine.Node} serves a disk that lost power");
+            world.Trace.Log($"{machine.Node} serves a disk that lost power");
         }
     }
 
@@ -59,26 +55,29 @@ internal sealed class Lives(SimWorld world, Registers registers, CheckpointCheck
         else if (spec.RecoveryPoint == RecoveryPoint.LastCheckpoint && spec.Term > Term
             && (beforeResync is null || (beforeResync.Length == 0 && checkpoints.Has(machine) && !world.Forced.IsLatestAsked(spec.Term))))
         {
-            HasGoneBack = true;
+            HasRolledBack = true;
             registers.Reset(checkpoints.Promoted(machine, values), spec.Term);
             machine.HasLostWrites = false;
         }
         else
         {
-            ServesWhatItHas(machine);
+            AcceptLostWrites(machine);
             registers.ForgetUnseenPromotion();
             long asked = registers.Tick();
             for (int sector = 0; sector < values?.Length; sector++)
             {
                 if (registers.Check(sector, values[sector], asked, settles: true) is { } wrong)
                 {
-                    world.Violated(new("3 failover gives every acknowledged write", $"{machine.Node} is promoted under term {spec.Term}: {wrong}"));
+                    world.Violated(
+                        new("3 failover gives every acknowledged write", $"{machine.Node} is promoted under term {spec.Term}: {wrong}"));
                     return;
                 }
 
                 if (beforeResync is { Length: > 0 } && values[sector] != beforeResync[sector])
                 {
-                    world.Violated(new("3 failover gives one moment", $"{machine.Node}, sector {sector}: {values[sector]} instead of {beforeResync[sector]} from before its resync"));
+                    world.Violated(new(
+                        "3 failover gives a consistent disk",
+                        $"{machine.Node}, sector {sector}: {values[sector]} instead of {beforeResync[sector]} from before its resync"));
                     return;
                 }
             }
@@ -89,10 +88,10 @@ internal sealed class Lives(SimWorld world, Registers registers, CheckpointCheck
             (Term, PromotedAt) = (spec.Term, world.Engine.Elapsed);
         }
 
-        world.Trace.Say($"{machine.Node} is promoted under term {spec.Term} ({spec.RecoveryPoint})");
+        world.Trace.Log($"{machine.Node} is promoted under term {spec.Term} ({spec.RecoveryPoint})");
     }
 
-    /// <summary>A disk that fails now and then is read again; false: it cannot be read at all, and shows nothing wrong either.</summary>
+    /// <summary>Retries failed reads. Returns false if the range stays unreadable.</summary>
     private static async Task<bool> ReadAsync(IBlockDevice served, long at, Memory<byte> piece)
     {
         for (int i = 0; i < Tries; i++)

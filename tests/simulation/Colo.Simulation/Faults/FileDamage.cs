@@ -5,23 +5,23 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Faults;
 
-/// <summary>What becomes of a replica's files while nobody has them open.</summary>
-internal sealed class Evidence(SimWorld world)
+/// <summary>Damages or replaces the files of a closed replica.</summary>
+internal sealed class FileDamage(SimWorld world)
 {
     private int files = 1;
 
-    /// <summary>Nobody else has what it has: without it the volume is lost, whatever the product does.</summary>
+    /// <summary>True if no other copy has every write. The product cannot survive damage to this one.</summary>
     public bool IsOnlyCopy(Machine machine) =>
         world.Arbiter.Record is not { } record || (record.Primary == machine.Node && record.SecondaryState != SecondaryState.InSync);
 
-    /// <summary>By the record it may serve, or may be promoted.</summary>
-    public bool IsCountedOn(Machine machine) => world.Arbiter.Record is { } record
+    /// <summary>True if the record names it as primary or as InSync secondary.</summary>
+    public bool IsReliedOn(Machine machine) => world.Arbiter.Record is { } record
         && (record.Primary == machine.Node || (record.Secondary == machine.Node && record.SecondaryState == SecondaryState.InSync));
 
-    /// <summary>The same content, in another file.</summary>
+    /// <summary>Replaces the disk file with a copy of it.</summary>
     public void Restore(Machine machine) => machine.DiskIdentity = $"disk {++files}";
 
-    /// <summary>Another volume's disk, with that one's lineage.</summary>
+    /// <summary>Replaces disk and lineage with those of another volume.</summary>
     public void BecomeForeign(Machine machine)
     {
         GenerationId[] others = [world.NextContent(), world.NextContent()];
@@ -31,7 +31,8 @@ internal sealed class Evidence(SimWorld world)
         {
             machine.Lineage = new LineageFiles(world.Profile.DiskBytes)
             {
-                Record = new LineageRecord { Current = others[0], History = [others[1]], Term = own.Record.Term, Writes = own.Record.Writes + 100 },
+                Record = new LineageRecord { Current = others[0], History = [others[1]], Term = own.Record.Term,
+                    Writes = own.Record.Writes + 100 },
             };
         }
     }
