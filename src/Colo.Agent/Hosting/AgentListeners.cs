@@ -82,7 +82,7 @@ public static class AgentListeners
             {
                 ServerCertificateContext = set.Context,
                 ClientCertificateRequired = true,
-                CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+                CertificateChainPolicy = CertificateSet.OfflinePolicy(),
                 RemoteCertificateValidationCallback = (_, peer, chain, _) =>
                 {
                     string? distrust = peer is X509Certificate2 shown

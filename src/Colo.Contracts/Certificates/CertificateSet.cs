@@ -36,16 +36,24 @@ public sealed class CertificateSet
             : throw new CryptographicException("the authority's file holds no certificate");
     }
 
+    /// <summary>
+    /// Every TLS endpoint must set this. SslStream builds a chain before it calls the validation callback. By default it then downloads
+    /// from any URL in the peer's certificate.
+    /// </summary>
+    public static X509ChainPolicy OfflinePolicy() => new()
+    {
+        TrustMode = X509ChainTrustMode.CustomRootTrust,
+        RevocationMode = X509RevocationMode.NoCheck,
+        DisableCertificateDownloads = true,
+    };
+
     /// <summary>Returns why the certificate is not trusted, as words that follow "the certificate is". Null if it is trusted.</summary>
     /// <param name="sentAlong">Intermediates that the peer sent.</param>
     public string? Distrust(X509Certificate2 certificate, X509Certificate2Collection? sentAlong = null)
     {
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+        using X509Chain chain = new() { ChainPolicy = OfflinePolicy() };
         chain.ChainPolicy.CustomTrustStore.AddRange(Authorities);
         chain.ChainPolicy.ExtraStore.AddRange(sentAlong ?? Intermediates);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
         if (chain.Build(certificate))
         {
             return null;

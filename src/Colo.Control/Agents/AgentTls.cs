@@ -21,6 +21,7 @@ public sealed record AgentTls(Func<CertificateSet> Own)
     /// <summary>For connections to the agent of that node, and no other.</summary>
     public SslClientAuthenticationOptions For(string node) => new()
     {
+        CertificateChainPolicy = CertificateSet.OfflinePolicy(),
         LocalCertificateSelectionCallback = (_, _, _, _, _) => Own().Leaf,
 
         // By an exception, not by false: its message reaches whoever made the call, and from there a person.

@@ -23,7 +23,7 @@ internal static class TlsUpgrade
             ClientCertificateRequired = authorities is not null,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
             AllowRenegotiation = false,
-            CertificateRevocationCheckMode = X509RevocationMode.NoCheck,
+            CertificateChainPolicy = OfflinePolicy(),
             RemoteCertificateValidationCallback = (_, presented, sent, _) =>
                 authorities is null || (refusal = ValidateClient(presented, authorities, sent?.ChainPolicy.ExtraStore)) is null,
         };
@@ -42,6 +42,14 @@ internal static class TlsUpgrade
         return stream;
     }
 
+    /// <summary>Without it, SslStream downloads from any URL in the client's certificate before it calls the callback.</summary>
+    private static X509ChainPolicy OfflinePolicy() => new()
+    {
+        TrustMode = X509ChainTrustMode.CustomRootTrust,
+        RevocationMode = X509RevocationMode.NoCheck,
+        DisableCertificateDownloads = true,
+    };
+
     /// <summary>Returns the reason for rejecting the certificate, or null.</summary>
     private static string? ValidateClient(
         X509Certificate? presented, X509Certificate2Collection authorities, X509Certificate2Collection? intermediates)
@@ -51,11 +59,8 @@ internal static class TlsUpgrade
             return "the client sent no certificate";
         }
 
-        using X509Chain chain = new();
-        chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+        using X509Chain chain = new() { ChainPolicy = OfflinePolicy() };
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities);
-        chain.ChainPolicy.RevocationMode = X509RevocationMode.NoCheck;
-        chain.ChainPolicy.DisableCertificateDownloads = true;
         chain.ChainPolicy.ExtraStore.AddRange(intermediates ?? []);
         chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ClientAuthentication));
         return chain.Build(certificate)

@@ -34,6 +34,34 @@ public sealed class ListenerLimitTests : IAsyncLifetime
             "--tls-directory", directory.File("tls"), "--grpc-listen", $"unix:{Path.Combine(directory.Path, "a", "grpc.sock")},0.0.0.0:{grpcPort}");
     }
 
+    [Theory]
+    [InlineData("grpc")]
+    [InlineData("nbd")]
+    public async Task A_url_in_a_clients_certificate_is_not_requested(string protocol)
+    {
+        using DownloadBait bait = new();
+        using Socket socket = await ConnectAsync(protocol == "grpc" ? grpcPort : PortOf(agent.ReplicationAddress));
+        NetworkStream stream = new(socket);
+        if (protocol == "nbd")
+        {
+            byte[] startTls = [0, 0, 0, 1, .. "IHAVEOPT"u8, 0, 0, 0, 5, 0, 0, 0, 0];
+            await stream.ReadExactlyAsync(new byte[18]);
+            await stream.WriteAsync(startTls);
+            await stream.ReadExactlyAsync(new byte[20]);
+        }
+
+        await using SslStream tls = new(stream, leaveInnerStreamOpen: false, (_, _, _, _) => true);
+        SslStreamCertificateContext context = SslStreamCertificateContext.Create(bait.Certificate, null, offline: true);
+        await Should.ThrowAsync<Exception>(async () =>
+        {
+            await tls.AuthenticateAsClientAsync(new() { TargetHost = "a", ClientCertificateContext = context }, CancellationToken.None);
+            await tls.ReadExactlyAsync(new byte[1]);
+        });
+
+        await Eventually.TrueAsync(() => agent.Log.Contains("CN=bait", StringComparison.Ordinal), "the certificate is refused");
+        bait.WasRequested.ShouldBeFalse();
+    }
+
     [Fact]
     public async Task Thousands_of_idle_connections_block_neither_calls_nor_scrapes_nor_the_guest()
     {
