@@ -29,6 +29,8 @@ public sealed class AgentConnection : IDisposable
         SocketsHttpHandler handler = new()
         {
             ConnectTimeout = AnswerBound,
+            AllowAutoRedirect = false,
+            UseCookies = false,
             EnableMultipleHttp2Connections = true,
             KeepAlivePingDelay = PingInterval,
             KeepAlivePingTimeout = PingBound,
@@ -44,7 +46,8 @@ public sealed class AgentConnection : IDisposable
 
         channel = GrpcChannel.ForAddress(unix ? "http://localhost" : $"{(tls is null ? "http" : "https")}://{address}", new GrpcChannelOptions
         {
-            HttpHandler = handler,
+            HttpHandler = new SmallReplyHandler(handler),
+            CompressionProviders = [],
             DisposeHttpClient = true,
             MaxReceiveMessageSize = ReportLimits.MaxMessageBytes,
         });

@@ -6,9 +6,12 @@ namespace Colo.Control;
 /// <param name="agents">Their number.</param>
 internal sealed class ReportBytes(Func<int> agents)
 {
+    private const int StringOverheadBytes = 32;
+
     private long all;
 
-    public static long Of(VolumeStatus status) => status.CalculateSize() + ReportLimits.StatusOverheadBytes;
+    public static long Of(VolumeStatus status) =>
+        status.CalculateSize() + ReportLimits.StatusOverheadBytes + (status.FormerContents.Count * StringOverheadBytes);
 
     /// <summary>Counts a change of what is kept of one agent.</summary>
     /// <exception cref="InvalidDataException">That is too much. Nothing was counted.</exception>

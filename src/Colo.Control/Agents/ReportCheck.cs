@@ -18,12 +18,20 @@ internal static class ReportCheck
     /// <summary>More bytes than any disk has, and more terms and revisions than any volume lives to see.</summary>
     public const long MaxNumber = 1L << 60;
 
+    /// <summary>The largest volume. The sizes of all volumes that an agent can report add up without overflow.</summary>
+    public const long MaxVolumeBytes = 64L << 40;
+
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
     /// <summary>Cuts the texts of a report.</summary>
     /// <exception cref="InvalidDataException">A number or a time in it cannot be.</exception>
     public static void Require(IMessage report)
     {
+        if (report is VolumeStatus volume)
+        {
+            CheckVolume(volume);
+        }
+
         foreach (FieldDescriptor field in report.Descriptor.Fields.InDeclarationOrder())
         {
             if (field.IsRepeated)
@@ -60,6 +68,31 @@ internal static class ReportCheck
 
     /// <summary>Also for the reason that an agent gives for a failed call.</summary>
     public static string Cut(string text) => Printable.Of(text, MaxTextLength);
+
+    /// <summary>Users open the endpoints that a status names. An endpoint that is not named after the volume is dropped.</summary>
+    private static void CheckVolume(VolumeStatus volume)
+    {
+        if (volume.SizeBytes > MaxVolumeBytes)
+        {
+            throw Impossible(VolumeStatus.Descriptor.Fields[VolumeStatus.SizeBytesFieldNumber], volume.SizeBytes);
+        }
+
+        if (volume.Endpoints is { } endpoints)
+        {
+            string unix = $"nbd+unix:///{volume.Uid}?socket=";
+            string tcp = endpoints.GuestTcp.StartsWith("nbds:", StringComparison.Ordinal) ? "nbds://" : "nbd://";
+            endpoints.GuestUnix = KeepIfMatches(endpoints.GuestUnix, unix, $"/{volume.Uid}.sock", "/._-+@~");
+            endpoints.VmView = KeepIfMatches(endpoints.VmView, unix, $"/{volume.Uid}-vmview.sock", "/._-+@~");
+            endpoints.GuestTcp = KeepIfMatches(endpoints.GuestTcp, tcp, $"/{volume.Uid}", "._-:[]");
+        }
+    }
+
+    private static string KeepIfMatches(string uri, string start, string end, string punctuation) =>
+        uri.Length >= start.Length + end.Length && uri.Length <= MaxTextLength
+        && uri.StartsWith(start, StringComparison.Ordinal) && uri.EndsWith(end, StringComparison.Ordinal)
+        && uri[start.Length..^end.Length].All(c => char.IsLetterOrDigit(c) || punctuation.Contains(c, StringComparison.Ordinal))
+            ? uri
+            : "";
 
     private static bool IsFraction(int nanoseconds) => nanoseconds is >= 0 and < 1_000_000_000;
 

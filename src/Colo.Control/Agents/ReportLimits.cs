@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
+using Colo.Contracts;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Grpc.Core.Interceptors;
 
@@ -19,6 +21,15 @@ internal static class ReportLimits
 
     /// <summary>Enough for 4,096 volumes of 2 KiB.</summary>
     public const int MaxMessageBytes = 8 << 20;
+
+    /// <summary>For every reply except the list of all volumes. Many such calls can wait for one agent at the same time.</summary>
+    public const int MaxSmallReplyBytes = 64 << 10;
+
+    /// <summary>Fields of one status at all depths, with each element of a list. Enough for 80 pools.</summary>
+    public const int MaxStatusFields = 1024;
+
+    /// <summary>Fields of one reply at all depths.</summary>
+    public const int MaxReplyFields = MaxStatuses * 160;
 
     /// <summary>What is kept of one agent: its volumes as in one message.</summary>
     public const long MaxBytesPerAgent = MaxMessageBytes;
@@ -40,7 +51,7 @@ internal sealed class ReplyCheck : Interceptor
 
     public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
         TRequest request, ClientInterceptorContext<TRequest, TResponse> context, AsyncUnaryCallContinuation<TRequest, TResponse> continuation) =>
-        continuation(request, With(context));
+        continuation(request, With(request is StatusRequest { Uid: "" } ? context : SmallReplyHandler.Mark(context)));
 
     public override AsyncServerStreamingCall<TResponse> AsyncServerStreamingCall<TRequest, TResponse>(
         TRequest request,
@@ -60,13 +71,15 @@ internal sealed class ReplyCheck : Interceptor
     /// <summary>Unknown fields are dropped: each would take a hundred times its size.</summary>
     private static Marshaller<T> Checking<T>(Marshaller<T> inner)
     {
-        MessageParser parser = ((IMessage)Activator.CreateInstance<T>()!).Descriptor.Parser.WithDiscardUnknownFields(true);
+        MessageDescriptor type = ((IMessage)Activator.CreateInstance<T>()!).Descriptor;
+        MessageParser parser = type.Parser.WithDiscardUnknownFields(true);
         return new(
             inner.ContextualSerializer,
             context =>
             {
                 byte[] message = context.PayloadAsNewBuffer();
                 Require(message);
+                CountFields(message, type, ReportLimits.MaxReplyFields);
                 return (T)parser.ParseFrom(message);
             });
     }
@@ -92,6 +105,38 @@ internal sealed class ReplyCheck : Interceptor
 
             before = fields.Position;
         }
+    }
+
+    /// <summary>Refuses a singular field that comes twice. Protobuf would merge the parts into one message of any size.</summary>
+    internal static int CountFields(byte[] message, MessageDescriptor type, int limit)
+    {
+        using CodedInputStream input = new(message);
+        HashSet<int> seen = [];
+        int count = 0;
+        while (input.ReadTag() is var tag and not 0)
+        {
+            FieldDescriptor? field = type.FindFieldByNumber(WireFormat.GetTagFieldNumber(tag));
+            if (field is { IsRepeated: false } && !seen.Add(field.FieldNumber))
+            {
+                throw Refused($"the field {field.Name} twice");
+            }
+
+            if (field is { FieldType: FieldType.Message } && WireFormat.GetTagWireType(tag) == WireFormat.WireType.LengthDelimited)
+            {
+                count += CountFields(input.ReadBytes().ToByteArray(), field.MessageType, ReportLimits.MaxStatusFields);
+            }
+            else
+            {
+                input.SkipLastField();
+            }
+
+            if (++count > limit)
+            {
+                throw Refused($"more than {limit} fields in a {type.Name}");
+            }
+        }
+
+        return count;
     }
 
     private static RpcException Refused(string what) => new(new Status(StatusCode.OutOfRange, $"the agent reports {what}"));

@@ -120,14 +120,16 @@ public static class VolumeStatusBuilder
         BufferedBytes = new(Math.Max(primary.BufferedBytes, secondary?.BufferedBytes ?? 0)),
     };
 
-    private static ResyncStatus Resync(ResyncReport progress)
+    internal static ResyncStatus Resync(ResyncReport progress)
     {
         long remaining = Math.Max(0, progress.TotalBytes - progress.DoneBytes);
         return new ResyncStatus
         {
             Percent = progress.TotalBytes == 0 ? 100 : Math.Round(100.0 * progress.DoneBytes / progress.TotalBytes, 1),
             BytesRemaining = new(remaining),
-            EstimatedFinish = progress.BytesPerSecond > 0 ? DateTimeOffset.UtcNow.AddSeconds((double)remaining / progress.BytesPerSecond) : null,
+            EstimatedFinish = progress.BytesPerSecond > 0 && remaining / progress.BytesPerSecond < int.MaxValue
+                ? DateTimeOffset.UtcNow.AddSeconds((double)remaining / progress.BytesPerSecond)
+                : null,
         };
     }
 
