@@ -91,6 +91,9 @@ spec:
     - expression: object.metadata.name == 'colo-agent-' + variables.node
       reason: Forbidden
       messageExpression: "'the agent of ' + variables.node + ' may write the Lease colo-agent-' + variables.node + ' only'"
+    - expression: "!has(object.spec) || (!has(object.spec.preferredHolder) && !has(object.spec.strategy))"
+      reason: Forbidden
+      message: an agent's Lease has no preferredHolder or strategy
     - expression: >-
         !has(object.metadata.finalizers) && !has(object.metadata.ownerReferences)
         && (!has(object.metadata.managedFields) || size(object.metadata.managedFields) <= 16)
@@ -127,6 +130,11 @@ spec:
     - expression: object.spec.signerName == 'colo.dev/agent'
       reason: Forbidden
       message: an agent may request certificates of the signer colo.dev/agent only
+    - expression: >-
+        object.metadata.name.matches('^[a-z0-9.-]{1,63}$')
+        && (!has(object.metadata.generateName) || size(object.metadata.generateName) <= 300)
+      reason: Forbidden
+      message: the name of an agent's certificate request has at most 63 lowercase letters, digits, dots and hyphens
     - expression: size(object.spec.request) <= 8192
       reason: Forbidden
       message: an agent's certificate request has at most 8192 characters

@@ -37,7 +37,7 @@ public sealed class NodeCertificate(
 
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
-        while (tls.RequestsCertificate && DueReason() is { } reason && !await TryRenewAsync(reason, cancellationToken))
+        while (tls.RequestsCertificate && DueReason(renewEarly: false) is { } reason && !await TryRenewAsync(reason, cancellationToken))
         {
             await Task.Delay(RetryInterval, time, cancellationToken);
         }
@@ -55,7 +55,7 @@ public sealed class NodeCertificate(
         using PeriodicTimer timer = new(CheckInterval, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
-            if (DueReason() is { } reason)
+            if (DueReason(renewEarly: true) is { } reason)
             {
                 await TryRenewAsync(reason, stoppingToken);
             }
@@ -63,15 +63,15 @@ public sealed class NodeCertificate(
     }
 
     /// <summary>Returns why a new certificate is needed, or null.</summary>
-    private string? DueReason()
+    private string? DueReason(bool renewEarly)
     {
         try
         {
             CertificateSet present = CertificateSet.Parse(
                 File.ReadAllText(tls.CertificatePath), File.ReadAllText(tls.KeyPath), File.ReadAllText(tls.CaPath));
             TimeSpan lifetime = present.NotAfter - present.Leaf.NotBefore.ToUniversalTime();
-            return RefusalOf(present)
-                ?? (present.NotAfter - lifetime / 3 < time.GetUtcNow().UtcDateTime ? $"it expires at {present.NotAfter:u}" : null);
+            bool isOld = present.NotAfter - lifetime / 3 < time.GetUtcNow().UtcDateTime;
+            return RefusalOf(present) ?? (renewEarly && isOld ? $"it expires at {present.NotAfter:u}" : null);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException)
         {

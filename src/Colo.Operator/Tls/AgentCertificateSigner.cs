@@ -88,7 +88,7 @@ internal sealed class AgentCertificateSigner(
         // One line for each change: this runs every second.
         if (trouble != complaint && trouble.Length > 0)
         {
-            log.CertificateRequestsNotAnswered(trouble);
+            log.CertificateRequestsNotAnswered(Printable.Of(trouble, maxLength: 1000));
         }
 
         complaint = trouble;

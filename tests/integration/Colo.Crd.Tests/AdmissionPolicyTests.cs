@@ -156,6 +156,9 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         ((int)(await Take("colo-agent-node-a", Agent(null))).Code).ShouldBe(403);
         (await Take("colo-agent-node-a", Agent("node-a"))).IsSuccess.ShouldBeTrue();
         (await Take("colo-operator", null)).IsSuccess.ShouldBeTrue();
+
+        take = new() { ["spec"] = new JsonObject { ["preferredHolder"] = new string('x', 10_000) } };
+        ((int)(await Take("colo-agent-node-a", Agent("node-a"))).Code).ShouldBe(403);
     }
 
     [Fact]
@@ -163,19 +166,24 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     {
         await DefineAsync("certificates.k8s.io", "CertificateSigningRequest", "certificatesigningrequests", "Cluster");
         int made = 0;
-        Task<KubeAnswer> Request(string signer, int length, KubeUser? user) => crd.Server.SendAsync(
+        Task<KubeAnswer> Request(string signer, int length, KubeUser? user, string prefix = "r") => crd.Server.SendAsync(
             HttpMethod.Post,
             "/apis/certificates.k8s.io/v1/certificatesigningrequests",
             new JsonObject
             {
                 ["apiVersion"] = "certificates.k8s.io/v1",
                 ["kind"] = "CertificateSigningRequest",
-                ["metadata"] = new JsonObject { ["name"] = $"r{made++}" },
+                ["metadata"] = new JsonObject { ["name"] = $"{prefix}{made++}" },
                 ["spec"] = new JsonObject { ["signerName"] = signer, ["request"] = new string('x', length) },
             },
             user: user);
 
         await Eventually.TrueAsync(async () => (await Request("colo.dev/agent", 1000, Agent("node-a"))).IsSuccess, "an agent requests its certificate");
+
+        // Kubernetes does not limit the name of a request, and a list puts it into the URL of the next page.
+        KubeAnswer longName = await Request("colo.dev/agent", 1000, Agent("node-a"), prefix: new string('r', 64));
+        ((int)longName.Code).ShouldBe(403, longName.Body.ToJsonString());
+
         foreach ((string signer, int length, string says) in new[]
         {
             ("kubernetes.io/kube-apiserver-client", 1000, "of the signer colo.dev/agent only"), ("colo.dev/agent", 8193, "at most 8192 characters"),
