@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
 using Colo.Contracts;
@@ -21,6 +22,9 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
 
     private static readonly TimeSpan CallBound = TimeSpan.FromSeconds(10);
 
+    /// <summary>The frozen VMs by path. Each task completes when its VM is thawed.</summary>
+    private readonly ConcurrentDictionary<string, TaskCompletionSource> turns = new(StringComparer.Ordinal);
+
     public async Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token)
     {
         string instance = InstanceOf(volume.Metadata)
@@ -33,7 +37,8 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
         }
 
         string path = $"apis/subresources.kubevirt.io/v1/namespaces/{Uri.EscapeDataString(volume.Metadata.Namespace)}/virtualmachineinstances/{Uri.EscapeDataString(instance)}";
-        Frozen frozen = new(this, log, $"{path}/unfreeze", instance);
+        Action endTurn = await TakeTurnAsync(path, instance, token);
+        Frozen frozen = new(this, log, $"{path}/unfreeze", instance, endTurn);
         try
         {
             await PutAsync($"{path}/freeze", $$"""{"unfreezeTimeout":"{{ThawsItself.TotalSeconds:0}}s"}""", instance, token);
@@ -45,10 +50,40 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
             await frozen.DisposeAsync();
             throw;
         }
+        catch
+        {
+            endTurn();
+            throw;
+        }
     }
 
     public static string? InstanceOf(ObjectMetadata metadata) =>
         metadata.Labels?.GetValueOrDefault(InstanceKey) ?? metadata.Annotations?.GetValueOrDefault(InstanceKey);
+
+    /// <summary>The volumes of one VM freeze it in turn. Otherwise one would thaw it during the checkpoint of another.</summary>
+    private async Task<Action> TakeTurnAsync(string path, string instance, CancellationToken token)
+    {
+        TaskCompletionSource own = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(token);
+        timeout.CancelAfter(CallBound);
+        try
+        {
+            while (turns.GetOrAdd(path, own) is var current && current != own)
+            {
+                await current.Task.WaitAsync(timeout.Token);
+            }
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            throw new QuiesceException($"virtual machine {instance} is still frozen for the checkpoint of another volume");
+        }
+
+        return () =>
+        {
+            turns.TryRemove(KeyValuePair.Create(path, own));
+            own.TrySetResult();
+        };
+    }
 
     private async Task PutAsync(string path, string body, string instance, CancellationToken token)
     {
@@ -80,7 +115,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
         }
     }
 
-    private sealed class Frozen(KubeVirtQuiesce owner, ILogger log, string path, string instance) : IAsyncDisposable
+    private sealed class Frozen(KubeVirtQuiesce owner, ILogger log, string path, string instance, Action endTurn) : IAsyncDisposable
     {
         public async ValueTask DisposeAsync()
         {
@@ -92,6 +127,10 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
             catch (QuiesceException e)
             {
                 log.NotThawed(instance, ThawsItself.TotalSeconds, e.Message);
+            }
+            finally
+            {
+                endTurn();
             }
         }
     }

@@ -23,6 +23,25 @@ public sealed class KubeVirtQuiesceTests
     }
 
     [Fact]
+    public async Task Two_volumes_of_one_virtual_machine_freeze_it_in_turn()
+    {
+        using RecordedRequests requests = new();
+        using k8s.Kubernetes api = new(new KubernetesClientConfiguration { Host = "http://127.0.0.1:1" }, requests);
+        KubeVirtQuiesce quiesce = new(api, NullLogger<KubeVirtQuiesce>.Instance);
+        Dictionary<string, string> labels = new() { [KubeVirtQuiesce.InstanceKey] = "vm" };
+        Task<IAsyncDisposable> Freeze(string name) => quiesce.FreezeAsync(
+            new() { Metadata = new() { Name = name, Namespace = "team", Labels = labels }, Spec = new() { Size = new(1 << 20) } },
+            CancellationToken.None);
+
+        IAsyncDisposable first = await Freeze("system");
+        Task<IAsyncDisposable> second = Freeze("data");
+        await first.DisposeAsync();
+        await (await second).DisposeAsync();
+
+        requests.Paths.Select(p => p.Split('/')[^1]).ShouldBe(["freeze", "unfreeze", "freeze", "unfreeze"]);
+    }
+
+    [Fact]
     public async Task A_virtual_machine_is_frozen_by_its_name()
     {
         using RecordedRequests requests = new();
