@@ -27,6 +27,9 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
     /// <summary>False until every pool was probed once, and while any failed its last probe.</summary>
     public bool IsHealthy => health.Count == options.Pools.Count && health.Values.All(p => p.IsHealthy);
 
+    /// <summary>Starts the threads of the probes.</summary>
+    public TaskScheduler Scheduler { get; init; } = TaskScheduler.Default;
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         using PeriodicTimer timer = new(options.Limits.ProbeInterval);
@@ -44,8 +47,17 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
         {
             if (!running.TryGetValue(name, out probe!) || probe.IsCompleted)
             {
-                probe = Task.Factory.StartNew(
-                    () => Probe(name, directory), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                try
+                {
+                    probe = Task.Factory.StartNew(
+                        () => Probe(name, directory), CancellationToken.None, TaskCreationOptions.LongRunning, Scheduler);
+                }
+                catch (TaskSchedulerException)
+                {
+                    // The process has no thread to spare. That says nothing about the pool, and must not end the agent.
+                    return;
+                }
+
                 running[name] = probe;
             }
         }
