@@ -21,20 +21,20 @@ internal static partial class OperatorLog
     [LoggerMessage(2006, LogLevel.Warning, "certificate requests of agents are not answered, trying again: {Reason}")]
     public static partial void CertificateRequestsNotAnswered(this ILogger log, string reason);
 
-    [LoggerMessage(2200, LogLevel.Information, "volume {Volume}: {Situation}, {Phase}: {Message}")]
-    public static partial void Situation(this ILogger log, string volume, string situation, string phase, string message);
+    [LoggerMessage(2200, LogLevel.Information, "volume {Volume}: {State}, {Phase}: {Message}")]
+    public static partial void State(this ILogger log, string volume, string state, string phase, string message);
 
     [LoggerMessage(2201, LogLevel.Information, "volume {Volume}: {Outcome}")]
-    public static partial void Acted(this ILogger log, string volume, string outcome);
+    public static partial void ActionDone(this ILogger log, string volume, string outcome);
 
     [LoggerMessage(2202, LogLevel.Warning, "volume {Volume}: {Outcome}")]
-    public static partial void NotDone(this ILogger log, string volume, string outcome);
+    public static partial void ActionFailed(this ILogger log, string volume, string outcome);
 
     [LoggerMessage(2204, LogLevel.Information, "volume {Volume}: the name now is another volume ({Uid}, before {Former})")]
-    public static partial void AnotherVolume(this ILogger log, string volume, string uid, string former);
+    public static partial void VolumeRecreated(this ILogger log, string volume, string uid, string former);
 
     [LoggerMessage(2205, LogLevel.Warning, "volume {Volume}: deletion goes on without {Node}: {Left}")]
-    public static partial void StaleCheck(this ILogger log, string volume, string node, string left);
+    public static partial void ReplicaLeftBehind(this ILogger log, string volume, string node, string left);
 
     [LoggerMessage(2206, LogLevel.Warning, "volume {Volume}: status not written: {Reason}")]
     public static partial void StatusNotWritten(this ILogger log, string volume, string reason);

@@ -15,7 +15,7 @@ public sealed class VolumeLoop
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
     private readonly LocalLayout layout;
-    private readonly VolumeDriver driver;
+    private readonly VolumeReconciler reconciler;
     private readonly Action<VolumeIntent> saveIntent;
     private readonly SemaphoreSlim wake = new(0);
     private readonly Lock requestLock = new();
@@ -31,8 +31,8 @@ public sealed class VolumeLoop
 
         // Of a loop that was killed. Nobody waits for the outcome any more.
         this.volume = volume with { Intent = volume.Intent.WithoutExpired(time.GetUtcNow()) };
-        DriverOptions options = new() { Arbiter = ArbiterPlace.InDirectory(layout.Records) };
-        driver = new VolumeDriver(volume.Uid, agents, new VolumeRecordFile(layout.Records, volume.Uid), options, time);
+        ReconcilerOptions options = new() { Arbiter = ArbiterPlace.InDirectory(layout.Records) };
+        reconciler = new VolumeReconciler(volume.Uid, agents, new VolumeRecordFile(layout.Records, volume.Uid), options, time);
         Events = new VolumeEvents(volume.Name, time, log);
         if (this.volume.Intent != volume.Intent)
         {
@@ -56,27 +56,8 @@ public sealed class VolumeLoop
     {
         while (!token.IsCancellationRequested)
         {
-            VolumeIntent intent = volume.Intent;
-            ReconcileRequest request = new(Latest, intent)
-            {
-                GuestSocket = layout.GuestSocket(Name),
-                Decided = (decision, _) =>
-                {
-                    Publish(decision.Status, decision.Seen);
-                    Events.Add(decision.Plan.Situation.ToString(), VolumeDriver.Found(decision.Plan).Message);
-                    Settle(intent, decision.Settled);
-                    return Task.CompletedTask;
-                },
-            };
-            VolumeOutcome result = await driver.ReconcileAsync(request, token);
-            Publish(result.Status, result.Seen);
-            foreach (ReconcileEvent happened in result.Events)
-            {
-                Events.Add(happened.Kind, happened.Message);
-            }
-
-            Settle(intent, result.Settled);
-            if (!result.Worked)
+            VolumeOutcome outcome = await ReconcileAsync(token);
+            if (!outcome.Worked)
             {
                 await wake.WaitAsync(Pause, token);
             }
@@ -103,12 +84,34 @@ public sealed class VolumeLoop
         return await answer.Task.WaitAsync(token);
     }
 
-    private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen)
+    /// <summary>The same steps as in the operator's VolumeWorker. A local volume has no finalizers.</summary>
+    private async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
+    {
+        ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name) };
+        VolumeObservation seen = await reconciler.ObserveAsync(request, token);
+        ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);
+
+        Publish(decision.Status, decision.Seen, [decision.StateEvent]);
+        Settle(request.Intent, decision.Settled);
+
+        VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, token);
+
+        Publish(outcome.Status, outcome.Seen, outcome.Events);
+        Settle(request.Intent, outcome.Settled);
+        return outcome;
+    }
+
+    private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<ReconcileEvent> events)
     {
         Latest = Describe(status);
         if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary && VolumeStatusBuilder.GuestOf(primary) is { } guest)
         {
             GuestLink.Point(layout.GuestSocket(Name), guest.Socket);
+        }
+
+        foreach (ReconcileEvent happened in events)
+        {
+            Events.Add(happened.Kind, happened.Message);
         }
     }
 

@@ -17,9 +17,9 @@ public static class DirectStatus
             foreach (LocalVolume volume in state.Volumes)
             {
                 VolumeObserver observer = new(volume.Uid, new PolledAgents(agents, TimeProvider.System), new VolumeRecordFile(layout.Records, volume.Uid), TimeProvider.System);
-                VolumeObservation seen = await observer.ObserveAsync(volume.Manifest.Spec.StoragePool, [], ask: false, token);
-                VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Views, volume.Intent);
-                VolumePlan plan = VolumeReconciler.Plan(input);
+                VolumeObservation seen = await observer.ObserveAsync(volume.Manifest.Spec.StoragePool, [], poll: false, token);
+                VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Replicas, volume.Intent);
+                VolumePlan plan = VolumePlanner.Plan(input);
                 reports.Add(new VolumeReport(
                     volume.Manifest with
                     {

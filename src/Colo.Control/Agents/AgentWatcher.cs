@@ -83,8 +83,8 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     public async Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         await Task.WhenAll(nodes.Select(node => AskAsync(uid, node, token)));
 
-    public Contracts.Agent.AgentClient Client(string node) => feeds.TryGetValue(node, out AgentStream? feed)
-        ? feed.Connection.Client
+    public Contracts.Agent.AgentClient Client(string node) => feeds.TryGetValue(node, out AgentStream? watcher)
+        ? watcher.Connection.Client
         : throw new RpcException(new Status(StatusCode.Unavailable, $"nobody knows where the agent of {node} is"));
 
     public async ValueTask DisposeAsync()
@@ -106,7 +106,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     private async Task<ObservedAgent> AskAsync(string uid, string node, CancellationToken token)
     {
         ObservedAgent known = Memory(node).Look(uid);
-        if (!known.Answers || !feeds.TryGetValue(node, out AgentStream? feed) || await feed.AskInTurnAsync(uid, token) is null)
+        if (!known.Answers || !feeds.TryGetValue(node, out AgentStream? watcher) || await watcher.AskInTurnAsync(uid, token) is null)
         {
             return Memory(node).Look(uid);
         }
@@ -122,10 +122,10 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     /// <summary>Under the lock.</summary>
     private void End(string node)
     {
-        if (feeds.TryRemove(node, out AgentStream? feed))
+        if (feeds.TryRemove(node, out AgentStream? watcher))
         {
             ending.RemoveAll(t => t.IsCompleted);
-            ending.Add(feed.DisposeAsync().AsTask());
+            ending.Add(watcher.DisposeAsync().AsTask());
         }
     }
 }

@@ -15,7 +15,7 @@ public readonly record struct ActionOutcome(bool Done, string Message)
 }
 
 /// <summary>Carries out the reconciler's actions: gRPC to the agents, compare-and-swap on the record. It decides nothing.</summary>
-public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOptions options, IAgents agents, IVolumeRecordStore store)
+public sealed class ActionExecutor(string uid, ReplicatedVolume volume, ReconcilerOptions options, IAgents agents, IVolumeRecordStore store)
 {
     private ReplicatedVolumeSpec Spec => volume.Spec;
 
@@ -109,7 +109,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
     {
         if (record.RecordId.Length == 0)
         {
-            string? known = seen.Sights.Values.Select(s => s.Volume?.RecordId).FirstOrDefault(id => id is { Length: > 0 });
+            string? known = seen.Agents.Values.Select(s => s.Volume?.RecordId).FirstOrDefault(id => id is { Length: > 0 });
             record = record with { RecordId = known ?? options.NewRecordId(), Initialized = record.MayHoldData };
         }
 
@@ -137,7 +137,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
     private async Task<ActionOutcome> StartSecondaryAsync(VolumeAction.StartSecondary action, CancellationToken token)
     {
         await Client(action.Node).StartAsync(
-            new StartRequest { Volume = Ref(action.Term), Resync = action.AsItIs ? ResyncMode.None : ResyncMode.Unspecified }, Options(token));
+            new StartRequest { Volume = Ref(action.Term), Resync = action.WithoutResync ? ResyncMode.None : ResyncMode.Unspecified }, Options(token));
         return ActionOutcome.Success($"{action.Node} started as secondary");
     }
 
@@ -273,7 +273,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
     /// <summary>Where that node listens for replication, by its own word; asked anew where it was opened only a moment ago.</summary>
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)
     {
-        string address = seen.Sights.GetValueOrDefault(node)?.Status?.ReplicationAddress ?? "";
+        string address = seen.Agents.GetValueOrDefault(node)?.Status?.ReplicationAddress ?? "";
         if (address.Length == 0)
         {
             StatusReply reply = await Client(node).StatusAsync(new StatusRequest(), Options(token));
@@ -287,5 +287,5 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, DriverOp
 
     private Contracts.Agent.AgentClient Client(string node) => agents.Client(node);
 
-    private CallOptions Options(CancellationToken token) => new(deadline: DateTime.UtcNow + options.CallBound, cancellationToken: token);
+    private CallOptions Options(CancellationToken token) => new(deadline: DateTime.UtcNow + options.CallTimeout, cancellationToken: token);
 }

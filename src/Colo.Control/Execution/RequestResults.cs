@@ -5,35 +5,35 @@ namespace Colo.Control;
 /// <summary>Says which requests of people a plan, or an action, has settled. Decides nothing about the volume itself.</summary>
 internal static class RequestResults
 {
-    public static IReadOnlyList<SettledRequest> Judge(string name, VolumePlan plan, VolumeInput input) =>
+    public static IReadOnlyList<SettledRequest> Evaluate(string name, VolumePlan plan, VolumeInput input) =>
         [.. new[] { Switchover(plan), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }.OfType<SettledRequest>()];
 
     /// <param name="outcome">Of the last action that was tried.</param>
-    public static SettledRequest? Judge(VolumePlan plan, VolumeAction action, ActionOutcome outcome) => (plan.Situation, action) switch
+    public static SettledRequest? Evaluate(VolumePlan plan, VolumeAction action, ActionOutcome outcome) => (plan.State, action) switch
     {
         (_, VolumeAction.Checkpoint) when plan.IsInSync => new(RequestVerb.Checkpoint, outcome.Done, outcome.Message),
 
         (_, VolumeAction.Verify { IsRequested: true }) when plan.IsInSync => new(RequestVerb.Verify, outcome.Done, outcome.Message),
 
         // A person's request does not wait behind a failing step for ever: it is told what failed.
-        (VolumeSituation.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } asked
+        (VolumeState.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } asked
             && (asked.Step == SwitchoverStep.HoldWrites || action is VolumeAction.CheckCandidate) =>
             new(RequestVerb.Switchover, false, outcome.Message),
-        (VolumeSituation.TakingOver, VolumeAction.CheckCandidate) when !outcome.Done && plan.Failover is not null =>
+        (VolumeState.TakingOver, VolumeAction.CheckCandidate) when !outcome.Done && plan.Failover is not null =>
             new(RequestVerb.Failover, false, outcome.Message),
-        (VolumeSituation.Rebuilding, VolumeAction.DeleteReplica) => new(RequestVerb.Resync, outcome.Done, outcome.Done ? plan.Message : outcome.Message),
-        (VolumeSituation.Rebuilding, VolumeAction.StartPrimary or VolumeAction.AttachSecondary) when outcome.Done => new(RequestVerb.Resync, true, plan.Message),
+        (VolumeState.Rebuilding, VolumeAction.DeleteReplica) => new(RequestVerb.Resync, outcome.Done, outcome.Done ? plan.Message : outcome.Message),
+        (VolumeState.Rebuilding, VolumeAction.StartPrimary or VolumeAction.AttachSecondary) when outcome.Done => new(RequestVerb.Resync, true, plan.Message),
 
         // The copy is detached already. A secondary that has not noticed that yet refuses once or twice.
-        (VolumeSituation.Rebuilding, _) when plan.Rebuild is { Step: RebuildStep.Fill } => null,
-        (VolumeSituation.Rebuilding, _) when !outcome.Done => new(RequestVerb.Resync, false, outcome.Message),
+        (VolumeState.Rebuilding, _) when plan.Rebuild is { Step: RebuildStep.Fill } => null,
+        (VolumeState.Rebuilding, _) when !outcome.Done => new(RequestVerb.Resync, false, outcome.Message),
         _ => null,
     };
 
     private static SettledRequest? Switchover(VolumePlan plan) => plan switch
     {
         { Switchover: { Step: SwitchoverStep.Done } done } => new(RequestVerb.Switchover, true, done.Reason),
-        { Switchover: { Step: SwitchoverStep.NotReady } notReady, Situation: not VolumeSituation.TakingOver } =>
+        { Switchover: { Step: SwitchoverStep.NotReady } notReady, State: not VolumeState.TakingOver } =>
             new(RequestVerb.Switchover, false, notReady.Reason),
         _ => null,
     };
@@ -50,13 +50,13 @@ internal static class RequestResults
             return new(RequestVerb.Failover, false, refused.Reason);
         }
 
-        return record.Term > request.OfTerm && input.View(record.Primary) is { Serves: true } primary && primary.IsPrimaryOf(record.Term)
+        return record.Term > request.OfTerm && input.Replica(record.Primary) is { Serves: true } primary && primary.IsPrimaryOf(record.Term)
             ? new(RequestVerb.Failover, true, $"{record.Primary} serves under term {record.Term}{Risk(request, input, record)}")
             : null;
     }
 
     private static string Risk(FailoverRequest request, VolumeInput input, VolumeRecord record) =>
-        request.AcceptDataLoss && input.View(record.Secondary) is { } former ? FailoverPolicy.UnreachableRisk(former) : "";
+        request.AcceptDataLoss && input.Replica(record.Secondary) is { } former ? FailoverPolicy.UnreachableRisk(former) : "";
 
     private static SettledRequest? Checkpoint(string name, VolumePlan plan, VolumeInput input) =>
         input.Intent.Checkpoint && input.Spec.EffectiveCheckpointInterval is null
@@ -74,7 +74,7 @@ internal static class RequestResults
         }
 
         return !plan.IsInSync ? new(RequestVerb.Verify, false, $"{name} is {plan.Phase}: {plan.Message}")
-            : input.View(input.Record!.Primary) is not { VerifyBytesPerSecond: not null } ? new(RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify")
+            : input.Replica(input.Record!.Primary) is not { VerifyBytesPerSecond: not null } ? new(RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify")
             : input.Verify is not { State: VerifyState.Running } running ? null
             : running.Id == id ? new(RequestVerb.Verify, true, "it is running")
             : new(RequestVerb.Verify, false, $"another verify has been running since {running.Started:u} ({running.Percent:0} %)");

@@ -18,30 +18,30 @@ internal static class Requeue
     public static TimeSpan After(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff) =>
         backoff is { } left ? left
         : !agents.AnnouncesChanges ? plan.RecheckAfter
-        : plan.Situation switch
+        : plan.State switch
         {
-            VolumeSituation.PrimarySuspect => plan.RecheckAfter,
-            VolumeSituation.Protected => UntilCheckpoint(input),
-            VolumeSituation.Syncing or VolumeSituation.Committing or VolumeSituation.LinkBroken or VolumeSituation.PrimaryWaiting
-                or VolumeSituation.Unrecorded or VolumeSituation.Unplaced or VolumeSituation.RecordLost or VolumeSituation.PrimaryLost or VolumeSituation.SecondaryLost or VolumeSituation.Deleting => Progress,
-            VolumeSituation.SpecInvalid => Rest,
+            VolumeState.PrimarySuspect => plan.RecheckAfter,
+            VolumeState.Protected => UntilCheckpoint(input),
+            VolumeState.Syncing or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.PrimaryWaiting
+                or VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.RecordLost or VolumeState.PrimaryLost or VolumeState.SecondaryLost or VolumeState.Deleting => Progress,
+            VolumeState.SpecInvalid => Rest,
             _ => plan.RecheckAfter,
         };
 
     private static TimeSpan UntilCheckpoint(VolumeInput input)
     {
         TimeSpan rest = input.Verify is { State: VerifyState.Running } ? VerifyProgress : Rest;
-        if (input.Spec.EffectiveCheckpointInterval is not { } interval || interval <= TimeSpan.Zero || input.Record is not { } record || input.View(record.Primary) is not { } primary)
+        if (input.Spec.EffectiveCheckpointInterval is not { } interval || interval <= TimeSpan.Zero || input.Record is not { } record || input.Replica(record.Primary) is not { } primary)
         {
             return rest;
         }
 
-        if (CheckpointSchedule.IsFirst(primary, input.View(record.Secondary)))
+        if (CheckpointSchedule.IsFirst(primary, input.Replica(record.Secondary)))
         {
             return CheckpointSchedule.ShortestGap;
         }
 
         TimeSpan left = interval - primary.SinceCheckpoint;
-        return left < VolumeReconciler.Soon ? VolumeReconciler.Soon : left < rest ? left : rest;
+        return left < VolumePlanner.BusyRecheck ? VolumePlanner.BusyRecheck : left < rest ? left : rest;
     }
 }

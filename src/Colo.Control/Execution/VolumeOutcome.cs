@@ -2,23 +2,19 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What one round is asked to work on.</summary>
-/// <param name="Volume">Spec and metadata; its status names nodes to look at and is otherwise only what was published last.</param>
-/// <param name="Intent">What people asked for and is not settled yet.</param>
+/// <summary>The input of one reconcile.</summary>
+/// <param name="Volume">Spec, metadata and the last published status.</param>
+/// <param name="Intent">The user's pending requests.</param>
 public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Intent)
 {
-    /// <summary>Nodes that may hold a replica whatever the record says: those with a finalizer of theirs on the volume.</summary>
+    /// <summary>Nodes that have a finalizer on the volume. They may hold a replica even if the record does not name them.</summary>
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>See <see cref="VolumeInput.Candidates"/>: complete, or null.</summary>
     public IReadOnlyList<NodeFacts>? Candidates { get; init; }
 
-    /// <summary>The path that a guest is given in place of the agent's own; null: the agent's own.</summary>
+    /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
-
-    /// <summary>Called when the round is decided and nothing was done yet: for what must be written before a side effect (a status, a
-    /// finalizer of each of <see cref="ReconcileDecision.Nodes"/>). What it throws ends the round without one.</summary>
-    public Func<ReconcileDecision, CancellationToken, Task>? Decided { get; init; }
 }
 
 public enum RequestVerb
@@ -30,34 +26,47 @@ public enum RequestVerb
     Verify,
 }
 
-/// <summary>What became of something that a person asked for; the caller drops it from the intent.</summary>
+/// <summary>The result of a user's request. The caller removes the request from the intent.</summary>
 public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message);
 
-/// <summary>A step that was taken, or failed, or a situation that was found; for logs and for people.</summary>
+/// <summary>A log entry: the state of the volume, or the result of an action.</summary>
 public sealed record ReconcileEvent(string Kind, string Message, bool Failed = false);
 
-/// <summary>A round before its actions.</summary>
-/// <param name="Status">As it is to be published now.</param>
-public sealed record ReconcileDecision(VolumePlan Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<SettledRequest> Settled)
+/// <summary>The result of planning. Nothing has been changed yet.</summary>
+/// <param name="Plan">Null: the record could not be read.</param>
+/// <param name="Status">The status to publish before the actions run.</param>
+public sealed record ReconcileDecision(
+    VolumePlan? Plan, VolumeInput Input, VolumeObservation Seen, ReplicatedVolumeStatus Status, IReadOnlyList<SettledRequest> Settled)
 {
-    /// <summary>Nodes on which the actions that follow will leave something.</summary>
-    public IReadOnlyCollection<string> Nodes =>
-        [.. Plan.Actions.Where(a => a is not VolumeAction.DeleteReplica).Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal)];
+    /// <summary>Nodes that need a finalizer, because the actions may leave data on them.</summary>
+    public IEnumerable<string> Nodes => (Plan?.Actions ?? [])
+        .Where(a => a is not VolumeAction.DeleteReplica).Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal);
+
+    /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
+    public ReconcileEvent StateEvent => Plan switch
+    {
+        null => new("RecordUnreadable", Seen.RecordFault!, Failed: true),
+        { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost or VolumeState.PrimaryLost or VolumeState.Syncing } =>
+            new(Plan.State.ToString(), ""),
+        _ => new(Plan.State.ToString(), Plan.Message),
+    };
+
+    /// <summary>The outcome if no action runs.</summary>
+    public VolumeOutcome WithoutActions() => new(Plan, Status, Seen, [StateEvent], Settled, Worked: false, VolumePlanner.IdleRecheck);
 }
 
-/// <summary>What a round came to.</summary>
+/// <summary>The result of one reconcile.</summary>
 /// <param name="Plan">Null: the record could not be read, and nothing was decided.</param>
-/// <param name="Settled">All of this round, those of the decision included.</param>
-/// <param name="Worked">Every action was done; look again at once.</param>
-/// <param name="RequeueAfter">Look again then, unless something changes before.</param>
+/// <param name="Settled">Includes the requests that planning settled.</param>
+/// <param name="Worked">Actions ran, and all succeeded. Reconcile again at once.</param>
+/// <param name="RequeueAfter">Delay until the next reconcile, unless something changes earlier.</param>
 public sealed record VolumeOutcome(
     VolumePlan? Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<ReconcileEvent> Events, IReadOnlyList<SettledRequest> Settled,
     bool Worked, TimeSpan RequeueAfter)
 {
-    /// <summary>Nodes whose agent deleted its replica in this round, or had none; nothing of the volume is left there.</summary>
+    /// <summary>Nodes that confirmed in this reconcile that they no longer hold a replica.</summary>
     public IReadOnlyList<string> Deleted { get; init; } = [];
 
-    /// <summary>The volume was to be deleted, and is: no node is waited for, and there is no record. Nodes that were given up stand in
-    /// <see cref="VolumePlan.Deletion"/>.</summary>
+    /// <summary>The deletion is complete. <see cref="VolumePlan.Deletion"/> lists the nodes that it skipped.</summary>
     public bool IsDeleted { get; init; }
 }

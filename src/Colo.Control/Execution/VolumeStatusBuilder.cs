@@ -29,13 +29,16 @@ public static class VolumeStatusBuilder
                 : null,
             Resync = primary?.Resync is { } progress ? Resync(progress) : null,
             Verify = input.Verify,
-            Errors = [.. seen.Sights.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null).SelectMany(s => Errors(s.Node, s.Volume!))],
+            Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null).SelectMany(s => Errors(s.Node, s.Volume!))],
             Conditions = VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
         };
     }
 
-    /// <summary>The primary's agent knows the comparisons since it opened its replica. The volume's last status knows those before.</summary>
+    public static ReplicatedVolumeStatus RecordUnreadable(ReplicatedVolumeStatus? before, string fault) =>
+        (before ?? new ReplicatedVolumeStatus()) with { Phase = VolumePhase.Faulted, Message = $"the record cannot be read: {fault}" };
+
+    /// <summary>The agent only knows verifies since it opened the replica. Earlier ones come from the last status.</summary>
     /// <param name="before">As published last; null: there was none.</param>
     /// <param name="primary">What the primary's agent says; null: it does not answer.</param>
     public static VerifyStatus? Verify(VerifyStatus? before, VolumeStatus? primary, DateTimeOffset now)
@@ -92,7 +95,7 @@ public static class VolumeStatusBuilder
             InSync = isPrimary || (record?.Secondary == view.Node && record.SecondaryState == SecondaryState.InSync),
             Term = view.Term,
             GenerationID = status?.Generation is { Length: > 0 } generation ? generation : null,
-            LastSeen = seen.Sights.GetValueOrDefault(view.Node)?.LastSeen,
+            LastSeen = seen.Agents.GetValueOrDefault(view.Node)?.LastSeen,
             Error = view.Error,
         };
     }

@@ -10,7 +10,7 @@ internal static class CompleteCopy
     /// <returns>The newest complete copy that answers, except the primary's; null: there is none.</returns>
     public static ObservedReplica? Newest(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
-        ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsMixture(secondary) ? secondary : null;
+        ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsHalfResynced(secondary) ? secondary : null;
         if (primary is { Answers: true, Serves: true, PoolFailingFor: null })
         {
             // A copy that the record no longer names is needed only if the primary is lost.
@@ -28,5 +28,5 @@ internal static class CompleteCopy
     private static bool IsUsable(ObservedReplica copy) =>
         copy is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted) };
 
-    private static bool IsMixture(ObservedReplica copy) => copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
+    private static bool IsHalfResynced(ObservedReplica copy) => copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 }

@@ -41,7 +41,7 @@ internal static class Deletion
             actions.Add(new VolumeAction.DeleteRecord());
         }
 
-        return new VolumePlan(VolumeSituation.Deleting, actions, Text(progress, actions.Count), VolumeReconciler.Soon)
+        return new VolumePlan(VolumeState.Deleting, actions, Text(progress, actions.Count), VolumePlanner.BusyRecheck)
         {
             Phase = VolumePhase.Deleting,
             Deletion = progress,

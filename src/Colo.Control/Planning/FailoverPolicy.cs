@@ -90,7 +90,7 @@ public static class FailoverPolicy
     {
         if (record.Secondary.Length == 0 || survivor is null || record.SecondaryState == SecondaryState.None)
         {
-            return Refuse($"there is no secondary{WaysOut(record, complete)}", point);
+            return Refuse($"there is no secondary{RecoveryAdvice(record, complete)}", point);
         }
 
         if (survivor.Node != record.Secondary)
@@ -100,7 +100,7 @@ public static class FailoverPolicy
 
         if (record.SecondaryState != SecondaryState.InSync)
         {
-            return Refuse($"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{WaysOut(record, complete)}", point);
+            return Refuse($"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{RecoveryAdvice(record, complete)}", point);
         }
 
         if (!survivor.Answers)
@@ -128,7 +128,7 @@ public static class FailoverPolicy
     }
 
     /// <summary>Whether the older copy misses any write is not known: only the primary counted them.</summary>
-    private static string WaysOut(VolumeRecord record, ObservedReplica? complete) => complete is null
+    private static string RecoveryAdvice(VolumeRecord record, ObservedReplica? complete) => complete is null
         ? $". Bring {record.Primary} back: no other node that answers holds a complete copy"
         : $". Bring {record.Primary} back. If that is impossible, {complete.Node} holds a complete older copy, which may miss the latest writes: "
             + $"`failover --force --accept-data-loss {record.Uid}` promotes it";

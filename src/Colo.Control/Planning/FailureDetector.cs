@@ -28,43 +28,43 @@ public static class FailureDetector
     /// A frozen process keeps its TCP connections open, so the survivor's word cannot hold a takeover for ever; a slow control
     /// path with a living data path deserves more patience than a lost connection.
     /// </summary>
-    public const int PatienceWhileConnected = 2;
+    public const int TimeoutFactorWhileConnected = 2;
 
     /// <summary>
     /// An agent that ended in order is being restarted or upgraded, which takes longer than a heartbeat timeout; its guests keep their place
     /// and wait. One that does not come back has to be replaced all the same.
     /// </summary>
-    public static readonly TimeSpan PatienceWithRestart = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan RestartTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// An agent answers only after it has opened its replicas, so a missing one is gone, or was released for a switchover that nobody completed.
     /// The time is for opening the released one again.
     /// </summary>
-    public static readonly TimeSpan PatienceWithMissingReplica = TimeSpan.FromSeconds(3);
+    public static readonly TimeSpan MissingReplicaTimeout = TimeSpan.FromSeconds(3);
 
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node; null where there is none.</param>
     /// <param name="heartbeatTimeout">spec.failover.heartbeatTimeout.</param>
     /// <param name="mayHoldData">The record says that the primary holds data: a missing replica is a lost one, not one to be created.</param>
-    public static PrimaryVerdict Judge(ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
+    public static PrimaryVerdict Evaluate(ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
     {
         if (primary.Answers)
         {
-            return mayHoldData && primary.State == ReplicaState.Absent && primary.MissingFor >= PatienceWithMissingReplica
+            return mayHoldData && primary.State == ReplicaState.Absent && primary.MissingFor >= MissingReplicaTimeout
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} answers, but its replica is missing (is its pool mounted?)")
                 : primary.State == ReplicaState.Faulted
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} cannot serve: {primary.Error ?? "its replica is faulted"}")
-                : JudgeDisk(primary, heartbeatTimeout);
+                : EvaluateDisk(primary, heartbeatTimeout);
         }
 
         bool stillConnected = survivor is { Answers: true, Connected: true };
-        TimeSpan needed = stillConnected ? heartbeatTimeout * PatienceWhileConnected : heartbeatTimeout;
-        if (primary.LeftInOrder && needed < PatienceWithRestart)
+        TimeSpan needed = stillConnected ? heartbeatTimeout * TimeoutFactorWhileConnected : heartbeatTimeout;
+        if (primary.StoppedGracefully && needed < RestartTimeout)
         {
-            needed = PatienceWithRestart;
+            needed = RestartTimeout;
         }
 
-        string silence = primary.LeftInOrder ? $"{primary.Silence}, because its agent was stopped" : primary.Silence;
+        string silence = primary.StoppedGracefully ? $"{primary.Silence}, because its agent was stopped" : primary.Silence;
         if (primary.SilentFor < needed)
         {
             return new(PrimaryHealth.Suspect, needed - primary.SilentFor,
@@ -80,7 +80,7 @@ public static class FailureDetector
     }
 
     /// <summary>A disk that hangs answers nothing, while its agent answers all the time: the probe of the pool is the disk's heartbeat.</summary>
-    private static PrimaryVerdict JudgeDisk(ObservedReplica primary, TimeSpan heartbeatTimeout)
+    private static PrimaryVerdict EvaluateDisk(ObservedReplica primary, TimeSpan heartbeatTimeout)
     {
         if (primary.PoolFailingFor is not { } failing)
         {

@@ -18,7 +18,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         $"{Node} has not answered since {(LastSeen is { } at ? at.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) : "the control plane started")}";
 
     /// <summary>The last that its agent said was that it was told to end: a restart or an upgrade, so it will be back.</summary>
-    public bool LeftInOrder { get; init; }
+    public bool StoppedGracefully { get; init; }
 
     public Role Role { get; init; }
 

@@ -34,8 +34,8 @@ public static class Placement
         string[] names = [.. nodes.Select(n => n.Name)];
         Known(spec.Placement.PrimaryNode, "placement.primaryNode", names);
         Known(spec.Placement.SecondaryNode, "placement.secondaryNode", names);
-        NodeRefusals refusals = new();
-        List<NodeFacts> usable = [.. nodes.Where(n => refusals.Admits(n, spec))];
+        NodeFilter filter = new();
+        List<NodeFacts> usable = [.. nodes.Where(n => filter.Admits(n, spec))];
 
         // A primary that leaves a secondary no place is no choice, however well it fits itself.
         foreach (NodeFacts primary in usable
@@ -43,7 +43,7 @@ public static class Placement
             .ThenBy(n => n.Name == spec.Placement.SecondaryNode)
             .ThenBy(n => n.Primaries)
             .ThenBy(n => n.Secondaries)
-            .ThenBy(n => Lot(uid, n.Name)))
+            .ThenBy(n => StableHash(uid, n.Name)))
         {
             if (BestSecondary(uid, spec, primary, usable) is { } secondary)
             {
@@ -51,7 +51,7 @@ public static class Placement
             }
         }
 
-        throw new PlacementException(Text("two nodes are needed", spec, refusals, usable, nodes.Count));
+        throw new PlacementException(Text("two nodes are needed", spec, filter, usable, nodes.Count));
     }
 
     /// <summary>A place for the second copy of a volume that a primary serves.</summary>
@@ -59,12 +59,12 @@ public static class Placement
     /// <exception cref="PlacementException">there is none; the message names each node and why it was refused.</exception>
     public static string ChooseSecondary(string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
     {
-        NodeRefusals refusals = new();
+        NodeFilter filter = new();
         NodeFacts serving = nodes.FirstOrDefault(n => n.Name == primary) ?? new NodeFacts(primary);
-        List<NodeFacts> usable = [.. nodes.Where(n => n.Name != primary && n.Name != leaving && refusals.Admits(n, spec))];
+        List<NodeFacts> usable = [.. nodes.Where(n => n.Name != primary && n.Name != leaving && filter.Admits(n, spec))];
         return BestSecondary(uid, spec, serving, usable)?.Name
             ?? throw new PlacementException(Text(
-                $"a place for the second copy beside {primary} is needed", spec, refusals, [.. usable, serving],
+                $"a place for the second copy beside {primary} is needed", spec, filter, [.. usable, serving],
                 nodes.Count(n => n.Name != primary && n.Name != leaving)));
     }
 
@@ -72,7 +72,7 @@ public static class Placement
     {
         string key = spec.Placement.TopologyKey;
         return usable
-            .Where(n => n.Name != primary.Name && NodeRefusals.Domain(n, key) != NodeRefusals.Domain(primary, key))
+            .Where(n => n.Name != primary.Name && NodeFilter.Domain(n, key) != NodeFilter.Domain(primary, key))
             .OrderByDescending(n => n.Name == spec.Placement.SecondaryNode)
             .ThenByDescending(n => n.Label(ZoneLabel) != primary.Label(ZoneLabel))
 
@@ -80,12 +80,12 @@ public static class Placement
             .ThenByDescending(n => spec.EffectiveCheckpointInterval is null || spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
             .ThenBy(n => n.Primaries + n.Secondaries)
             .ThenByDescending(n => n.Pools.GetValueOrDefault(spec.StoragePool)?.FreeBytes ?? 0)
-            .ThenBy(n => Lot(uid, n.Name))
+            .ThenBy(n => StableHash(uid, n.Name))
             .FirstOrDefault();
     }
 
     /// <summary>Among equals, each volume draws its own: many volumes made at once do not all land on the node that sorts first.</summary>
-    internal static uint Lot(string uid, string node)
+    internal static uint StableHash(string uid, string node)
     {
         // FNV-1a: the same in each process, unlike string.GetHashCode.
         uint hash = 2166136261;
@@ -105,9 +105,9 @@ public static class Placement
         return hash ^ (hash >> 16);
     }
 
-    private static string Text(string needed, ReplicatedVolumeSpec spec, NodeRefusals refusals, IReadOnlyList<NodeFacts> usable, int count)
+    private static string Text(string needed, ReplicatedVolumeSpec spec, NodeFilter filter, IReadOnlyList<NodeFacts> usable, int count)
     {
-        string text = $"{needed}; of {count} nodes {refusals.Count} cannot be used";
+        string text = $"{needed}; of {count} nodes {filter.Count} cannot be used";
         string same = usable.Count switch
         {
             0 => "",
@@ -116,7 +116,7 @@ public static class Placement
             // Without the value: a user who may create volumes is often not allowed to read the labels of nodes.
             _ => $"; {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same {spec.Placement.TopologyKey}",
         };
-        return text + (refusals.Count > 0 ? $": {refusals}" : "") + same;
+        return text + (filter.Count > 0 ? $": {filter}" : "") + same;
     }
 
     private static void Known(string node, string field, IReadOnlyList<string> nodes)

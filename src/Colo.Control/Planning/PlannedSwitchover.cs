@@ -3,7 +3,7 @@ namespace Colo.Control;
 
 /// <summary>A change of primary without loss that somebody wants.</summary>
 /// <param name="Asked">By a person's request, which is told what becomes of it; otherwise it is done when it can be done.</param>
-internal sealed record PlannedSwitchover(string Target, bool Asked, string Reason)
+internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
     /// <summary>Null: the primary is to stay where it is.</summary>
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)

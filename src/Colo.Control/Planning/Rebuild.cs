@@ -57,7 +57,7 @@ internal static class Rebuild
         return latest is null || primary.Content.Length == 0 || latest == primary.Content || primary.FormerContents.Contains(latest);
     }
 
-    public static VolumeAction[] Actions(RebuildProgress at, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) => at.Step switch
+    public static VolumeAction[] Actions(RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) => progress.Step switch
     {
         RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
         RebuildStep.SetAside => [new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)],
@@ -69,7 +69,7 @@ internal static class Rebuild
                 ? new VolumeAction.StartPrimary(primary.Node, record.Term, secondary.Node, IsFull: true)
                 : new VolumeAction.AttachSecondary(primary.Node, record.Term, secondary.Node, IsFull: true),
         ],
-        _ => throw new InvalidOperationException($"step {at.Step} has no action"),
+        _ => throw new InvalidOperationException($"step {progress.Step} has no action"),
     };
 
     private static RebuildProgress Refused(string reason) => new(RebuildStep.Refused, reason);

@@ -15,7 +15,7 @@ internal static class RecordRecovery
         if (input.Record is not { } record)
         {
             // A node gets its finalizer after the first record was written and before it is asked for a replica.
-            return replicas.Length > 0 || input.Holders.Count > 0 || input.SeenRecord is not null ? "the record of the volume is gone" : null;
+            return replicas.Length > 0 || input.Holders.Count > 0 || input.NewestRecord is not null ? "the record of the volume is gone" : null;
         }
 
         long newest = NewestRevision(input);
@@ -29,7 +29,7 @@ internal static class RecordRecovery
     public static VolumePlan Plan(VolumeInput input, string reason)
     {
         ObservedReplica[] replicas = Replicas(input);
-        long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0).Append(input.SeenRecord?.Term ?? 0).Max();
+        long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0).Append(input.NewestRecord?.Term ?? 0).Max();
         ObservedReplica[] primaries = [.. replicas.Where(r => r.IsPrimaryOf(term) && r.State != ReplicaState.Fenced)];
         ObservedReplica? secondary = primaries is [var serving] ? InSyncSecondaryOf(serving, replicas) : null;
         string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node)];
@@ -45,7 +45,7 @@ internal static class RecordRecovery
             return rebuild with { Actions = [.. Takeover.Checked(chosen, term + 1, point, isForced: true), .. rebuild.Actions, serve] };
         }
 
-        if (input.SeenRecord is { } known && IsNewest(input, known))
+        if (input.NewestRecord is { } known && IsNewest(input, known))
         {
             return Write(input, known, reason);
         }
@@ -85,7 +85,7 @@ internal static class RecordRecovery
             _ => true,
         };
 
-    private static bool HasReported(VolumeInput input, string node) => input.View(node) is { } view && !MayHoldUnseenData(input, view);
+    private static bool HasReported(VolumeInput input, string node) => input.Replica(node) is { } view && !MayHoldUnseenData(input, view);
 
     private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state) =>
         new(
@@ -97,7 +97,7 @@ internal static class RecordRecovery
 
     private static ObservedReplica[] Replicas(VolumeInput input) => [.. input.Nodes.Where(n => n.Answers && n.State != ReplicaState.Absent)];
 
-    private static long NewestRevision(VolumeInput input) => input.Nodes.Select(n => n.RecordRevision).Append(input.SeenRevision).Append(input.Record?.Revision ?? 0).Max();
+    private static long NewestRevision(VolumeInput input) => input.Nodes.Select(n => n.RecordRevision).Append(input.HighestRevision).Append(input.Record?.Revision ?? 0).Max();
 
     private static ObservedReplica? Newest(IEnumerable<ObservedReplica> replicas) =>
         replicas.OrderByDescending(r => Math.Max(r.Term, r.HighestTerm)).ThenByDescending(r => r.RecordRevision).FirstOrDefault();
@@ -111,7 +111,7 @@ internal static class RecordRecovery
     /// <summary>Empty: unknown. Then a second copy is placed as for any volume that has none.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         new[] { primary.PeerNode, input.Record?.Secondary, replicas.FirstOrDefault(r => r.IsSecondaryOf(primary.Term))?.Node }
-            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.View(n) is not null)
+            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null)
         ?? (input.Candidates is null ? input.Nodes.FirstOrDefault(n => n.Node != primary.Node)?.Node : null)
         ?? "";
 
@@ -127,7 +127,7 @@ internal static class RecordRecovery
     }
 
     private static VolumePlan Wait(VolumeInput input, string message) =>
-        new(VolumeSituation.RecordLost, [], message, VolumeReconciler.Calm)
+        new(VolumeState.RecordLost, [], message, VolumePlanner.IdleRecheck)
         {
             Phase = input.Nodes.Any(n => n.Serves) ? VolumePhase.Degraded : VolumePhase.Faulted,
         };

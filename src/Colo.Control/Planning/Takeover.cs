@@ -49,7 +49,7 @@ internal static class Takeover
 
     /// <summary>An agent promotes only what was started: a copy that lost its primary and began anew was not.</summary>
     public static VolumeAction[] Started(ObservedReplica candidate) =>
-        candidate.State == ReplicaState.Prepared ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, AsItIs: true)] : [];
+        candidate.State == ReplicaState.Prepared ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, WithoutResync: true)] : [];
 
     /// <summary>During a resync the newest data on the disk is incomplete. What the copy held before is complete, and is its last checkpoint.</summary>
     public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>

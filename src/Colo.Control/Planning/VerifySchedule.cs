@@ -44,7 +44,7 @@ public static class VerifySchedule
     /// <summary>The last time up to <paramref name="now"/> at which a comparison of this volume was due.</summary>
     private static DateTimeOffset LatestMoment(string uid, TimeSpan interval, DateTimeOffset now)
     {
-        long offset = (long)(interval.Ticks * (Placement.Lot(uid, "verify") / (uint.MaxValue + 1.0)));
+        long offset = (long)(interval.Ticks * (Placement.StableHash(uid, "verify") / (uint.MaxValue + 1.0)));
         long sinceMoment = (now.UtcTicks - offset) % interval.Ticks;
         return now.AddTicks(-Math.Max(0, sinceMoment));
     }

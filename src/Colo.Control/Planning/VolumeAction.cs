@@ -28,8 +28,8 @@ public abstract record VolumeAction
     /// <param name="MustExist">The record says that this node holds data: an empty new replica must not pass for it.</param>
     public sealed record PrepareSecondary(string Node, long Term, string PrimaryNode, bool MustExist = false) : VolumeAction;
 
-    /// <param name="AsItIs">No copy follows: the replica is to be promoted with what it holds. Otherwise its primary will fill it.</param>
-    public sealed record StartSecondary(string Node, long Term, bool AsItIs = false) : VolumeAction;
+    /// <param name="WithoutResync">No copy follows: the replica is to be promoted with what it holds. Otherwise its primary will fill it.</param>
+    public sealed record StartSecondary(string Node, long Term, bool WithoutResync = false) : VolumeAction;
 
     /// <param name="IsFull">Everything is copied, whatever both copies know of each other.</param>
     public sealed record StartPrimary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;

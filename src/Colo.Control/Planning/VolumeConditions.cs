@@ -2,44 +2,44 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What a situation is called to the outside: the phase and the conditions.</summary>
+/// <summary>What a state is called to the outside: the phase and the conditions.</summary>
 public static class VolumeConditions
 {
-    public static VolumePhase PhaseOf(VolumeSituation situation, VolumeRecord? record, ObservedReplica? primary)
+    public static VolumePhase PhaseOf(VolumeState state, VolumeRecord? record, ObservedReplica? primary)
     {
         // A volume that was never in sync is being provisioned; one that was is degraded.
         bool isNew = record is null or { Term: 1, SecondaryState: SecondaryState.Syncing or SecondaryState.None };
         VolumePhase notYet = isNew ? VolumePhase.Provisioning : VolumePhase.Degraded;
-        return situation switch
+        return state switch
         {
-            VolumeSituation.Unrecorded or VolumeSituation.Unplaced or VolumeSituation.SpecInvalid => VolumePhase.Pending,
-            VolumeSituation.Deleting => VolumePhase.Deleting,
-            VolumeSituation.SwitchingOver or VolumeSituation.TakingOver or VolumeSituation.Promoting => VolumePhase.FailingOver,
-            VolumeSituation.PrimaryLost or VolumeSituation.RecordLost => VolumePhase.Faulted,
-            VolumeSituation.PrimarySuspect => VolumePhase.Degraded,
-            VolumeSituation.PrimaryUnprepared or VolumeSituation.PrimaryWaiting => notYet,
-            VolumeSituation.SecondaryUnprepared or VolumeSituation.SecondaryStopped or VolumeSituation.Unattached => notYet,
-            VolumeSituation.Replacing or VolumeSituation.Rebuilding => notYet,
-            VolumeSituation.SecondaryLost or VolumeSituation.Committing or VolumeSituation.LinkBroken or VolumeSituation.CheckpointMissing =>
+            VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.SpecInvalid => VolumePhase.Pending,
+            VolumeState.Deleting => VolumePhase.Deleting,
+            VolumeState.SwitchingOver or VolumeState.TakingOver or VolumeState.Promoting => VolumePhase.FailingOver,
+            VolumeState.PrimaryLost or VolumeState.RecordLost => VolumePhase.Faulted,
+            VolumeState.PrimarySuspect => VolumePhase.Degraded,
+            VolumeState.PrimaryUnprepared or VolumeState.PrimaryWaiting => notYet,
+            VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached => notYet,
+            VolumeState.Replacing or VolumeState.Rebuilding => notYet,
+            VolumeState.SecondaryLost or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.CheckpointMissing =>
                 VolumePhase.Degraded,
-            VolumeSituation.Syncing => VolumePhase.Syncing,
-            VolumeSituation.Protected => primary is { Suspended: true } ? VolumePhase.Degraded : VolumePhase.Protected,
-            _ => throw new InvalidOperationException($"situation {situation} has no phase"),
+            VolumeState.Syncing => VolumePhase.Syncing,
+            VolumeState.Protected => primary is { Suspended: true } ? VolumePhase.Degraded : VolumePhase.Protected,
+            _ => throw new InvalidOperationException($"state {state} has no phase"),
         };
     }
 
     /// <summary>All condition types, each time: an absent condition says nothing.</summary>
     public static IReadOnlyList<VolumeCondition> Of(VolumePlan plan, VolumeInput input)
     {
-        ObservedReplica? primary = input.Record is { } record ? input.View(record.Primary) : null;
+        ObservedReplica? primary = input.Record is { } record ? input.Replica(record.Primary) : null;
         bool serves = primary is { Answers: true, Serves: true } && primary.IsPrimaryOf(input.Record!.Term);
         bool ready = serves && !primary!.Suspended;
         bool protectedNow = plan.Phase == VolumePhase.Protected;
         bool degraded = plan.Phase is VolumePhase.Degraded or VolumePhase.Faulted;
-        bool resyncing = plan.Situation == VolumeSituation.Syncing;
+        bool resyncing = plan.State == VolumeState.Syncing;
         bool failingOver = plan.Phase == VolumePhase.FailingOver;
         ObservedReplica? full = input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
-        string reason = plan.Situation.ToString();
+        string reason = plan.State.ToString();
         UnappliedSpec? unapplied = plan.Unapplied;
         return
         [

@@ -3,12 +3,12 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>What is the case with a recorded volume, and what was found on the way to that: the plan is made from it.</summary>
-internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplica Primary, ObservedReplica? Secondary, PrimaryVerdict Verdict)
+internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primary, ObservedReplica? Secondary, PrimaryVerdict Verdict)
 {
-    /// <summary>Differs from <see cref="Situation"/> where an invalid spec keeps it from being acted upon: the phase stays honest.</summary>
-    public VolumeSituation Underlying { get; private init; }
+    /// <summary>Differs from <see cref="State"/> where an invalid spec keeps it from being acted upon: the phase stays honest.</summary>
+    public VolumeState Underlying { get; private init; }
 
-    public PlannedSwitchover? Move { get; private init; }
+    public PlannedSwitchover? PlannedSwitchover { get; private init; }
 
     public SwitchoverProgress? Switchover { get; private init; }
 
@@ -32,19 +32,19 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
 
     public static VolumeDiagnosis Of(VolumeInput input, VolumeRecord record)
     {
-        ObservedReplica primary = input.View(record.Primary) ?? Unknown(record.Primary);
-        ObservedReplica? secondary = record.Secondary.Length == 0 ? null : input.View(record.Secondary) ?? Unknown(record.Secondary);
-        PlannedSwitchover? move = PlannedSwitchover.Find(input, record);
+        ObservedReplica primary = input.Replica(record.Primary) ?? Unknown(record.Primary);
+        ObservedReplica? secondary = record.Secondary.Length == 0 ? null : input.Replica(record.Secondary) ?? Unknown(record.Secondary);
+        PlannedSwitchover? move = Control.PlannedSwitchover.Find(input, record);
         SwitchoverProgress? switchover = move is null ? null : Control.Switchover.Locate(move.Target, record, primary, secondary);
         ObservedReplica? complete = Control.CompleteCopy.Newest(input, record, primary, secondary);
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request)
             : null;
-        PrimaryVerdict verdict = FailureDetector.Judge(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
-        VolumeSituation? urgent = LocateUrgent(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? LocatePrimary(record, primary);
-        VolumeDiagnosis found = new(urgent ?? LocateSecondary(input.Spec, record, primary, secondary), primary, secondary, verdict)
+        PrimaryVerdict verdict = FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
+        VolumeState? urgent = DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
+        VolumeDiagnosis found = new(urgent ?? DiagnoseSecondary(input.Spec, record, primary, secondary), primary, secondary, verdict)
         {
-            Move = move,
+            PlannedSwitchover = move,
             Switchover = switchover,
             Failover = failover,
             CompleteCopy = complete,
@@ -58,85 +58,85 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
     }
 
     /// <summary>Who may serve comes before everything else.</summary>
-    private static VolumeSituation? LocateUrgent(
+    private static VolumeState? DiagnoseTakeover(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, PrimaryVerdict verdict,
         SwitchoverProgress? switchover, FailoverDecision? failover)
     {
         if (failover is { Verdict: FailoverVerdict.Allowed })
         {
-            return VolumeSituation.TakingOver;
+            return VolumeState.TakingOver;
         }
 
         if (switchover is { Step: SwitchoverStep.HoldWrites or SwitchoverStep.RecordSwap })
         {
-            return VolumeSituation.SwitchingOver;
+            return VolumeState.SwitchingOver;
         }
 
         return verdict.Health switch
         {
-            PrimaryHealth.Suspect => VolumeSituation.PrimarySuspect,
+            PrimaryHealth.Suspect => VolumeState.PrimarySuspect,
             PrimaryHealth.Alive => null,
             _ => FailoverPolicy.Automatic(spec, record, secondary).Verdict == FailoverVerdict.Allowed
-                ? VolumeSituation.TakingOver
-                : VolumeSituation.PrimaryLost,
+                ? VolumeState.TakingOver
+                : VolumeState.PrimaryLost,
         };
     }
 
     /// <summary>Null: the primary serves under the record's term.</summary>
-    private static VolumeSituation? LocatePrimary(VolumeRecord record, ObservedReplica primary)
+    private static VolumeState? DiagnosePrimary(VolumeRecord record, ObservedReplica primary)
     {
         if (primary.State == ReplicaState.Absent)
         {
-            return VolumeSituation.PrimaryUnprepared;
+            return VolumeState.PrimaryUnprepared;
         }
 
         if (primary.Role == Role.Secondary)
         {
             // Only a record can have made a secondary the primary: whoever wrote it may have died before the promotion.
-            return VolumeSituation.Promoting;
+            return VolumeState.Promoting;
         }
 
         if (primary.State == ReplicaState.WaitingArbiter)
         {
-            return VolumeSituation.PrimaryWaiting;
+            return VolumeState.PrimaryWaiting;
         }
 
-        return primary.IsPrimaryOf(record.Term) && primary.Serves ? null : VolumeSituation.PrimaryUnprepared;
+        return primary.IsPrimaryOf(record.Term) && primary.Serves ? null : VolumeState.PrimaryUnprepared;
     }
 
-    private static VolumeSituation LocateSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
+    private static VolumeState DiagnoseSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (secondary is not { Answers: true } || secondary.PoolFailingFor is not null)
         {
-            return VolumeSituation.SecondaryLost;
+            return VolumeState.SecondaryLost;
         }
 
         // One that is faulted is opened again: the fault may have been of the moment.
         if (!secondary.IsSecondaryOf(record.Term) || secondary.State is ReplicaState.Faulted or ReplicaState.Absent or ReplicaState.Fenced or ReplicaState.Done)
         {
-            return VolumeSituation.SecondaryUnprepared;
+            return VolumeState.SecondaryUnprepared;
         }
 
         if (primary.State is ReplicaState.FailingOver or ReplicaState.FailoverFailed)
         {
             // A second copy cannot be completed before the commit.
-            return VolumeSituation.Committing;
+            return VolumeState.Committing;
         }
 
         if (secondary.State == ReplicaState.Prepared)
         {
-            return VolumeSituation.SecondaryStopped;
+            return VolumeState.SecondaryStopped;
         }
 
         return primary.State switch
         {
-            ReplicaState.Syncing => VolumeSituation.Syncing,
-            ReplicaState.Running when !primary.Connected => VolumeSituation.LinkBroken,
-            ReplicaState.Running when record.SecondaryState != SecondaryState.InSync => VolumeSituation.Syncing,
+            ReplicaState.Syncing => VolumeState.Syncing,
+            ReplicaState.Running when !primary.Connected => VolumeState.LinkBroken,
+            ReplicaState.Running when record.SecondaryState != SecondaryState.InSync => VolumeState.Syncing,
             ReplicaState.Running => secondary.LacksCheckpoint && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint
-                ? VolumeSituation.CheckpointMissing
-                : VolumeSituation.Protected,
-            _ => VolumeSituation.Unattached,
+                ? VolumeState.CheckpointMissing
+                : VolumeState.Protected,
+            _ => VolumeState.Unattached,
         };
     }
 
@@ -147,7 +147,7 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
         {
             return this with
             {
-                Situation = VolumeSituation.Replacing,
+                State = VolumeState.Replacing,
                 ReplacementReason = $"{Primary.Node} still replicates to {Primary.PeerNode}",
                 ReplacementNode = record.Secondary,
             };
@@ -156,17 +156,17 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
         if (Replacement.Due(input, record, Primary, Secondary) is { } reason)
         {
             return Replacement.Target(input, record, out string refusal) is { } target
-                ? this with { Situation = VolumeSituation.Replacing, ReplacementReason = reason, ReplacementNode = target }
+                ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
                 : this with { ReplacementRefusal = $"; {reason}, and there is no other place: {refusal}", ReplacementReason = reason };
         }
 
-        if (input.Intent.Resync is not { } node || Situation == VolumeSituation.Committing)
+        if (input.Intent.Resync is not { } node || State == VolumeState.Committing)
         {
             return this;
         }
 
-        RebuildProgress refill = Control.Rebuild.Locate(node, record, Primary, Secondary);
-        return this with { Rebuild = refill, Situation = refill.Step == RebuildStep.Refused ? Situation : VolumeSituation.Rebuilding };
+        RebuildProgress rebuild = Control.Rebuild.Locate(node, record, Primary, Secondary);
+        return this with { Rebuild = rebuild, State = rebuild.Step == RebuildStep.Refused ? State : VolumeState.Rebuilding };
     }
 
     /// <summary>An invalid spec stops nothing that keeps the guest served, and begins nothing else.</summary>
@@ -174,12 +174,12 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
     {
         if (SpecValidation.OfExisting(input.Spec) is { } fault)
         {
-            bool serves = Situation is VolumeSituation.TakingOver or VolumeSituation.SwitchingOver or VolumeSituation.PrimarySuspect
-                or VolumeSituation.PrimaryLost or VolumeSituation.Promoting or VolumeSituation.PrimaryUnprepared or VolumeSituation.PrimaryWaiting;
+            bool serves = State is VolumeState.TakingOver or VolumeState.SwitchingOver or VolumeState.PrimarySuspect
+                or VolumeState.PrimaryLost or VolumeState.Promoting or VolumeState.PrimaryUnprepared or VolumeState.PrimaryWaiting;
             return this with
             {
-                Situation = serves ? Situation : VolumeSituation.SpecInvalid,
-                Underlying = Situation,
+                State = serves ? State : VolumeState.SpecInvalid,
+                Underlying = State,
                 SpecFault = fault,
                 Unapplied = new(UnappliedSpec.InvalidSpec, fault),
             };
@@ -188,7 +188,7 @@ internal sealed record VolumeDiagnosis(VolumeSituation Situation, ObservedReplic
         string wanted = input.Spec.Placement.PrimaryNode;
         return this with
         {
-            Underlying = Situation,
+            Underlying = State,
             Unapplied = SpecValidation.WithoutEffect(input.Spec, input.DiskSize, input.Nodes) is { } ignored ? ignored
                 : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
                 : input.PrimaryNodeBefore is { } before && before != wanted && wanted.Length > 0 && wanted != record.Primary && wanted != record.Secondary

@@ -18,10 +18,10 @@ public sealed record VolumeInput(
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>The highest revision of the record that was ever seen, by this process or in a report of an agent that is silent now.</summary>
-    public long SeenRevision { get; init; }
+    public long HighestRevision { get; init; }
 
     /// <summary>The newest record that this process has read or written.</summary>
-    public VolumeRecord? SeenRecord { get; init; }
+    public VolumeRecord? NewestRecord { get; init; }
 
     /// <summary>spec.placement.primaryNode as it was when it was last complied with; null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
@@ -46,7 +46,7 @@ public sealed record VolumeInput(
     /// <summary>The spec with the size that the disk has, if there is one.</summary>
     public ReplicatedVolumeSpec AsMade => DiskSize is { } made ? Spec with { Size = made } : Spec;
 
-    public ObservedReplica? View(string node) => Nodes.FirstOrDefault(n => n.Node == node);
+    public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
 
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);
 }

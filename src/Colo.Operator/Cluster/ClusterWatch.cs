@@ -23,15 +23,15 @@ public sealed class ClusterWatch : IDisposable
     private readonly IReadOnlyList<Informer<ReplicatedVolume>> volumes;
     private readonly Informer<V1Lease> leases;
     private readonly Informer<V1Node> nodes;
-    private readonly AgentWatcher feed;
+    private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
     private readonly TaskCompletionSource heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public ClusterWatch(IKubernetes api, AgentWatcher feed, WorkQueue queue, OperatorOptions options, TimeProvider time, ILoggerFactory logs)
+    public ClusterWatch(IKubernetes api, AgentWatcher watcher, WorkQueue queue, OperatorOptions options, TimeProvider time, ILoggerFactory logs)
     {
-        this.feed = feed;
+        this.watcher = watcher;
         this.queue = queue;
         this.time = time;
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
@@ -49,13 +49,13 @@ public sealed class ClusterWatch : IDisposable
 
         leases.Changed += OnLease;
         nodes.Changed += OnNode;
-        feed.Changed += OnAgent;
+        watcher.Changed += OnAgent;
     }
 
     /// <summary>A volume that this version cannot read.</summary>
     public event Action<UnreadableObject>? Unreadable;
 
-    public AgentWatcher Agents => feed;
+    public AgentWatcher Agents => watcher;
 
     /// <summary>Completes when all that there was at the beginning has been seen.</summary>
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
@@ -79,13 +79,13 @@ public sealed class ClusterWatch : IDisposable
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);
 
-    public void Dispose() => feed.Changed -= OnAgent;
+    public void Dispose() => watcher.Changed -= OnAgent;
 
     private async Task ListenAsync(CancellationToken token)
     {
         await Synced.WaitAsync(token);
         long start = time.GetTimestamp();
-        while (feed.Nodes.Any(n => !feed.Describe(n).Answers) && time.GetElapsedTime(start) < FirstWord)
+        while (watcher.Nodes.Any(n => !watcher.Describe(n).Answers) && time.GetElapsedTime(start) < FirstWord)
         {
             await Task.Delay(FirstWordCheck, time, token);
         }
@@ -108,22 +108,22 @@ public sealed class ClusterWatch : IDisposable
         {
             if (before is not null)
             {
-                feed.Remove(before.Node);
+                watcher.Remove(before.Node);
             }
 
             return;
         }
 
         // That a Lease is there is no sign of life: its agent may be dead for long. That it changed under our eyes is one.
-        feed.Set(now.Node, now.GrpcAddress);
+        watcher.Set(now.Node, now.GrpcAddress);
         if (before is not null && before.Renewal != now.Renewal)
         {
-            feed.HeardFrom(now.Node);
+            watcher.HeardFrom(now.Node);
         }
 
         if (before?.IsStopping != now.IsStopping)
         {
-            feed.HeardWhetherStopping(now.Node, now.IsStopping);
+            watcher.HeardWhetherStopping(now.Node, now.IsStopping);
         }
     }
 

@@ -11,7 +11,7 @@ public static class StatusEvents
 {
     /// <param name="switchingOver">The change of primary was planned.</param>
     /// <param name="servedTerm">The last term that was seen served; null: none by this process.</param>
-    public static IEnumerable<VolumeNotice> Between(
+    public static IEnumerable<VolumeEvent> Between(
         ReplicatedVolumeStatus? before, ReplicatedVolumeStatus now, bool switchingOver, long? servedTerm = null)
     {
         before ??= new ReplicatedVolumeStatus();
@@ -31,16 +31,16 @@ public static class StatusEvents
     public static bool WasSwitchingOver(ReplicatedVolumeStatus before) =>
         before.Conditions.Any(c => c is { Type: ConditionType.FailoverInProgress, Status: "True", Reason: "SwitchingOver" });
 
-    private static IEnumerable<VolumeNotice> Provisioning(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
+    private static IEnumerable<VolumeEvent> Provisioning(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
         if (before.Phase is VolumePhase.Pending or VolumePhase.Provisioning && !Holds(before, ConditionType.Ready) && Holds(now, ConditionType.Ready)
             && now.Term == 1)
         {
-            yield return new(NoticeReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
+            yield return new(EventReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
         }
     }
 
-    private static IEnumerable<VolumeNotice> ChangeOfPrimary(
+    private static IEnumerable<VolumeEvent> ChangeOfPrimary(
         ReplicatedVolumeStatus before, ReplicatedVolumeStatus now, bool switchingOver, long? servedTerm)
     {
         bool isUnderWay = Holds(now, ConditionType.FailoverInProgress);
@@ -51,7 +51,7 @@ public static class StatusEvents
         if (now.Term > 1 && Holds(now, ConditionType.Ready) && !isUnderWay && isNew)
         {
             yield return new(
-                switchingOver ? NoticeReason.SwitchedOver : NoticeReason.FailedOver,
+                switchingOver ? EventReason.SwitchedOver : EventReason.FailedOver,
                 $"{now.CurrentPrimary} serves under term {now.Term}",
                 IsWarning: !switchingOver);
         }
@@ -59,70 +59,70 @@ public static class StatusEvents
 
     public static bool IsServed(ReplicatedVolumeStatus status) => Holds(status, ConditionType.Ready);
 
-    private static IEnumerable<VolumeNotice> Copying(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
+    private static IEnumerable<VolumeEvent> Copying(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
         bool was = Holds(before, ConditionType.Resyncing);
         bool isNow = Holds(now, ConditionType.Resyncing);
         if (!was && isNow)
         {
-            yield return new(NoticeReason.ResyncStarted, $"{now.CurrentPrimary} fills {now.CurrentSecondary}");
+            yield return new(EventReason.ResyncStarted, $"{now.CurrentPrimary} fills {now.CurrentSecondary}");
         }
         else if (was && !isNow && now.SecondaryState == SecondaryState.InSync)
         {
-            yield return new(NoticeReason.ResyncFinished, $"{now.CurrentSecondary} is in sync");
+            yield return new(EventReason.ResyncFinished, $"{now.CurrentSecondary} is in sync");
         }
     }
 
-    private static IEnumerable<VolumeNotice> Protection(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
+    private static IEnumerable<VolumeEvent> Protection(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
         if (!Holds(before, ConditionType.Protected) && Holds(now, ConditionType.Protected))
         {
-            yield return new(NoticeReason.Protected, $"{now.CurrentPrimary} and {now.CurrentSecondary} hold every write");
+            yield return new(EventReason.Protected, $"{now.CurrentPrimary} and {now.CurrentSecondary} hold every write");
         }
 
         if (!Holds(before, ConditionType.Degraded) && Holds(now, ConditionType.Degraded))
         {
-            yield return new(NoticeReason.Degraded, now.Message, IsWarning: true);
+            yield return new(EventReason.Degraded, now.Message, IsWarning: true);
         }
 
         if (Condition(now, ConditionType.Protected) is { Reason: UnreachableAgents.Reason } unreachable
             && Condition(before, ConditionType.Protected)?.Reason != UnreachableAgents.Reason)
         {
-            yield return new(NoticeReason.AgentUnreachable, unreachable.Message, IsWarning: true);
+            yield return new(EventReason.AgentUnreachable, unreachable.Message, IsWarning: true);
         }
 
         if (Condition(now, ConditionType.SpecApplied) is { Status: "False" } refused && Condition(before, ConditionType.SpecApplied)?.Status != "False")
         {
-            yield return new(NoticeReason.InvalidSpec, refused.Message, IsWarning: true);
+            yield return new(EventReason.InvalidSpec, refused.Message, IsWarning: true);
         }
 
         if (!Holds(before, ConditionType.BufferFull) && Condition(now, ConditionType.BufferFull) is { Status: "True" } full)
         {
-            yield return new(NoticeReason.BufferPressure, full.Message, IsWarning: true);
+            yield return new(EventReason.BufferPressure, full.Message, IsWarning: true);
         }
     }
 
-    private static IEnumerable<VolumeNotice> Replicas(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
+    private static IEnumerable<VolumeEvent> Replicas(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
         foreach (ReplicaStatus replica in now.Replicas.Where(r => r.State == "Fenced"))
         {
             if (before.Replicas.FirstOrDefault(r => r.Node == replica.Node)?.State != replica.State)
             {
                 yield return new(
-                    NoticeReason.StaleReplicaRefused,
+                    EventReason.StaleReplicaRefused,
                     $"{replica.Node} came back with a copy of term {replica.Term} and was refused: term {now.Term} is served by {now.CurrentPrimary}",
                     IsWarning: true);
             }
         }
     }
 
-    private static IEnumerable<VolumeNotice> Errors(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) =>
+    private static IEnumerable<VolumeEvent> Errors(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) =>
         from error in now.Errors
         where error.Number > 0 && !before.Errors.Any(e => (e.Node, e.Number) == (error.Node, error.Number))
-        select new VolumeNotice(NoticeReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
+        select new VolumeEvent(EventReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
 
     /// <summary>A difference is reported when the first one is found, and again with the final count when the comparison has ended.</summary>
-    private static IEnumerable<VolumeNotice> Verify(VerifyStatus? before, ReplicatedVolumeStatus now)
+    private static IEnumerable<VolumeEvent> Verify(VerifyStatus? before, ReplicatedVolumeStatus now)
     {
         if (now.Verify is not { } verify)
         {
@@ -134,14 +134,14 @@ public static class StatusEvents
         if (verify.DifferentBytes.Bytes > 0 && (hasEnded || !isSame || before!.DifferentBytes.Bytes == 0))
         {
             yield return new(
-                NoticeReason.CopiesDiffered,
+                EventReason.CopiesDiffered,
                 $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}; these blocks are copied from {now.CurrentPrimary}",
                 IsWarning: true);
         }
 
         if (hasEnded && verify.State == VerifyState.Failed)
         {
-            yield return new(NoticeReason.VerifyFailed, verify.Message, IsWarning: true);
+            yield return new(EventReason.VerifyFailed, verify.Message, IsWarning: true);
         }
     }
 

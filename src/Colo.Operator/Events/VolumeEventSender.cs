@@ -7,11 +7,11 @@ namespace Colo.Operator.Events;
 /// <summary>Tells people, by Events on the volume. Never waits, never throws.</summary>
 internal sealed class VolumeEventSender(EventRecorder recorder)
 {
-    public void Tell(Resource<ReplicatedVolume> volume, VolumeNotice notice) => recorder.Record(
-        ResourceVolumes.Type.ReferenceTo(volume), notice.IsWarning ? EventType.Warning : EventType.Normal, notice.Reason, notice.Message);
+    public void Send(Resource<ReplicatedVolume> volume, VolumeEvent volumeEvent) => recorder.Record(
+        ResourceVolumes.Type.ReferenceTo(volume), volumeEvent.IsWarning ? EventType.Warning : EventType.Normal, volumeEvent.Reason, volumeEvent.Message);
 
     /// <summary>An object that cannot be read as a volume at all.</summary>
     public void Unreadable(UnreadableObject volume) => recorder.Record(
-        ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning, NoticeReason.InvalidSpec,
+        ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
         $"nothing is done for this volume: {volume.Reason}");
 }

@@ -17,7 +17,7 @@ internal sealed class LeadingService(
     WorkQueue queue,
     VolumeWorker worker,
     EventRecorder recorder,
-    VolumeEventSender notices,
+    VolumeEventSender events,
     LeaderElection election,
     OperatorOptions options,
     IHostApplicationLifetime lifetime,
@@ -27,7 +27,7 @@ internal sealed class LeadingService(
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        cluster.Unreadable += o => notices.Unreadable(o);
+        cluster.Unreadable += o => events.Unreadable(o);
         try
         {
             await Together.RunAsync(stoppingToken, cluster.RunAsync, recorder.RunAsync, token => election.RunAsync(LeadAsync, token));

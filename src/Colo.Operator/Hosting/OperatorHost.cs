@@ -91,14 +91,14 @@ public static class OperatorHost
         services.AddSingleton(Prometheus.Metrics.DefaultRegistry);
         services.AddSingleton<VolumeMetrics>();
         services.AddSingleton<VolumeSessions>();
-        services.AddSingleton<VolumeTeardown>();
+        services.AddSingleton<FinalizerManager>();
         services.AddSingleton<StatusPublisher>();
         services.AddSingleton<RequestHandler>();
         services.AddSingleton<IGuestQuiesce, KubeVirtQuiesce>();
         services.AddSingleton<QuiescedCheckpoint>();
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
-        services.AddSingleton<WaitingLimit>();
+        services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
     }
 

@@ -22,7 +22,7 @@ internal sealed class VolumeMetrics
     private readonly TimeProvider time;
     private readonly ConcurrentDictionary<ObjectKey, VolumePhase> shown = new();
 
-    public VolumeMetrics(CollectorRegistry registry, AgentWatcher feed, TimeProvider time)
+    public VolumeMetrics(CollectorRegistry registry, AgentWatcher watcher, TimeProvider time)
     {
         this.time = time;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
@@ -34,7 +34,7 @@ internal sealed class VolumeMetrics
             "colo_failover_duration_seconds", "from the last word of the former primary to the service of the new one",
             new HistogramConfiguration { Buckets = [1, 2, 3, 3.5, 4, 4.5, 5, 6, 8, 10, 15, 30, 60] });
         agents = make.CreateGauge("colo_operator_agents", "agents by state", "state");
-        registry.AddBeforeCollectCallback(() => Count(feed));
+        registry.AddBeforeCollectCallback(() => Count(watcher));
     }
 
     public void Forget(ObjectKey key)
@@ -48,10 +48,10 @@ internal sealed class VolumeMetrics
         }
     }
 
-    public void Follow(VolumeSession session, ReconcileDecision decision)
+    public void Observe(VolumeSession session, VolumePlan plan, VolumeObservation seen)
     {
         ObjectKey key = session.Volume.Key;
-        VolumePhase phase = decision.Plan.Phase;
+        VolumePhase phase = plan.Phase;
         if (!shown.TryGetValue(key, out VolumePhase before) || before != phase)
         {
             shown[key] = phase;
@@ -62,10 +62,10 @@ internal sealed class VolumeMetrics
             }
         }
 
-        bool takesOver = decision.Plan.Situation == VolumeSituation.TakingOver;
-        if (takesOver && session.FailoverBegan is null && decision.Seen.Record is { } record)
+        bool takesOver = plan.State == VolumeState.TakingOver;
+        if (takesOver && session.FailoverBegan is null && seen.Record is { } record)
         {
-            TimeSpan silent = decision.Seen.Sights.GetValueOrDefault(record.Primary)?.SilentFor ?? TimeSpan.Zero;
+            TimeSpan silent = seen.Agents.GetValueOrDefault(record.Primary)?.SilentFor ?? TimeSpan.Zero;
             session.FailoverBegan = time.GetTimestamp() - (long)(silent.TotalSeconds * time.TimestampFrequency);
         }
         else if (phase is not (VolumePhase.FailingOver or VolumePhase.Faulted) && !takesOver && session.FailoverBegan is { } began)
@@ -80,10 +80,10 @@ internal sealed class VolumeMetrics
 
     public void FailoverFailed(ObjectKey key) => failedFailovers.WithLabels(key.Namespace, key.Name).Inc();
 
-    private void Count(AgentWatcher feed)
+    private void Count(AgentWatcher watcher)
     {
-        IReadOnlyCollection<string> nodes = feed.Nodes;
-        int answering = nodes.Count(n => feed.Describe(n).Answers);
+        IReadOnlyCollection<string> nodes = watcher.Nodes;
+        int answering = nodes.Count(n => watcher.Describe(n).Answers);
         agents.WithLabels("answering").Set(answering);
         agents.WithLabels("silent").Set(nodes.Count - answering);
     }

@@ -20,7 +20,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
     /// <summary>Of an object in Kubernetes (RFC 1123 subdomain).</summary>
     private const int MaxNameLength = 253;
 
-    private static readonly TimeSpan CallBound = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>The frozen VMs by path. Each task completes when its VM is thawed.</summary>
     private readonly ConcurrentDictionary<string, TaskCompletionSource> turns = new(StringComparer.Ordinal);
@@ -88,7 +88,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
     private async Task PutAsync(string path, string body, string instance, CancellationToken token)
     {
         using CancellationTokenSource bound = CancellationTokenSource.CreateLinkedTokenSource(token);
-        bound.CancelAfter(CallBound);
+        bound.CancelAfter(CallTimeout);
         using HttpRequestMessage request = new(HttpMethod.Put, new Uri(api.BaseUri, path))
         {
             Content = new StringContent(body, Encoding.UTF8, "application/json"),

@@ -5,39 +5,29 @@ using Colo.Operator.Events;
 
 namespace Colo.Operator.Quiesce;
 
-/// <summary>Freezes a guest for the checkpoints of a round, where its spec asks for it. A checkpoint is made all the same where that fails:
-/// it is then as after a power cut, and an Event says so.</summary>
-internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender notices)
+/// <summary>
+/// Freezes the guest during a checkpoint if the spec requests that. If the freeze fails, the checkpoint is only crash-consistent, and an
+/// Event reports it.
+/// </summary>
+internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender events)
 {
-    /// <summary>Disposed when the round is over, however it ended.</summary>
-    public Window Open(Resource<ReplicatedVolume> volume) => new(this, volume);
-
-    public sealed class Window(QuiescedCheckpoint owner, Resource<ReplicatedVolume> volume) : IAsyncDisposable
+    /// <returns>Thaws the guest when it is disposed. Null: the guest was not frozen.</returns>
+    public async Task<IAsyncDisposable?> FreezeIfNeededAsync(Resource<ReplicatedVolume> volume, VolumePlan plan, CancellationToken token)
     {
-        private IAsyncDisposable? frozen;
-
-        public async Task FreezeForAsync(VolumePlan plan, CancellationToken token)
+        if (volume.Value.Spec.Checkpoint.Quiesce != QuiesceMode.GuestAgent || !plan.Actions.Any(a => a is VolumeAction.Checkpoint))
         {
-            if (volume.Value.Spec.Checkpoint.Quiesce != QuiesceMode.GuestAgent || !plan.Actions.Any(a => a is VolumeAction.Checkpoint))
-            {
-                return;
-            }
-
-            try
-            {
-                frozen = await owner.Freeze(volume.Value, token);
-            }
-            catch (QuiesceException e)
-            {
-                owner.Tell(volume, e.Message);
-            }
+            return null;
         }
 
-        public ValueTask DisposeAsync() => frozen?.DisposeAsync() ?? ValueTask.CompletedTask;
+        try
+        {
+            return await guests.FreezeAsync(volume.Value, token);
+        }
+        catch (QuiesceException e)
+        {
+            string message = $"the checkpoint is taken without quiescing the guest: {e.Message}";
+            events.Send(volume, new(EventReason.QuiesceFailed, message, IsWarning: true));
+            return null;
+        }
     }
-
-    private Task<IAsyncDisposable> Freeze(ReplicatedVolume volume, CancellationToken token) => guests.FreezeAsync(volume, token);
-
-    private void Tell(Resource<ReplicatedVolume> volume, string why) => notices.Tell(
-        volume, new(NoticeReason.QuiesceFailed, $"the checkpoint is made without quiescing the guest: {why}", IsWarning: true));
 }

@@ -14,16 +14,16 @@ namespace Colo.Operator.Requests;
 /// Answers people's requests: says what became of one in status.lastRequest and an Event, and takes its annotation away, in that order, so
 /// that an operator that dies in between judges it once more rather than leave it unanswered.
 /// </summary>
-internal sealed class RequestHandler(IKubernetes api, VolumeEventSender notices, TimeProvider time, ILogger<RequestHandler> log)
+internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<RequestHandler> log)
 {
     /// <summary>What cannot be done at this moment may be in a few seconds: an operator that just started has not heard every agent yet.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
 
     /// <summary>To remove an annotation while others change the object.</summary>
     private const int MaxAttempts = 5;
 
     /// <summary>While a request waits.</summary>
-    public static readonly TimeSpan LookAgain = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
 
@@ -38,10 +38,10 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender notices,
     }
 
     /// <summary>What a round settled, as far as a person asked for it and it is final.</summary>
-    public IReadOnlyList<JudgedRequest> Judge(
+    public IReadOnlyList<RequestAnswer> Answer(
         VolumeSession session, VolumeRequests requests, IReadOnlyList<SettledRequest> settled)
     {
-        List<JudgedRequest> judged = [.. session.Unwritten.Values.Select(one => one.Answer), .. requests.Unreadable];
+        List<RequestAnswer> answers = [.. session.Unwritten.Values.Select(one => one.Answer), .. requests.Unreadable];
         foreach (SettledRequest one in settled)
         {
             (string name, string? value) = one.Verb switch
@@ -53,41 +53,41 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender notices,
                 RequestVerb.Verify => (RequestName.Verify, requests.Verify),
                 _ => throw new InvalidOperationException($"no request {one.Verb}"),
             };
-            if (value is null || judged.Any(j => j.Name == name))
+            if (value is null || answers.Any(j => j.Name == name))
             {
                 continue;
             }
 
             if (one.Done || HasWaited(session, name, value))
             {
-                judged.Add(new(name, one.Done ? RequestOutcome.Fulfilled : RequestOutcome.Refused, one.Message));
+                answers.Add(new(name, one.Done ? RequestOutcome.Fulfilled : RequestOutcome.Refused, one.Message));
             }
         }
 
-        return [.. judged.Select(j => j.Value.Length > 0 ? j : j with { Value = requests.Given.GetValueOrDefault(RequestAnnotation.Of(j.Name)[0], "") })];
+        return [.. answers.Select(j => j.Value.Length > 0 ? j : j with { Value = requests.Given.GetValueOrDefault(RequestAnnotation.Of(j.Name)[0], "") })];
     }
 
-    public ReplicatedVolumeStatus Note(ReplicatedVolumeStatus status, IReadOnlyList<JudgedRequest> judged) =>
-        judged is [.., var latest] ? status with { LastRequest = ToStatus(latest) } : status;
+    public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<RequestAnswer> answers) =>
+        answers is [.., var latest] ? status with { LastRequest = ToStatus(latest) } : status;
 
     /// <summary>The status was changed by others meanwhile, which happens to almost every resync: its first step changes the record.</summary>
-    public static void Keep(VolumeSession session, IReadOnlyList<JudgedRequest> judged)
+    public static void KeepUnwritten(VolumeSession session, IReadOnlyList<RequestAnswer> answers)
     {
-        foreach (JudgedRequest answer in judged)
+        foreach (RequestAnswer answer in answers)
         {
             session.Unwritten[answer.Name] = (answer.Value, answer);
         }
     }
 
     /// <summary>After the status says so.</summary>
-    public async Task CloseAsync(VolumeSession session, IReadOnlyList<JudgedRequest> judged, CancellationToken token)
+    public async Task CloseAsync(VolumeSession session, IReadOnlyList<RequestAnswer> answers, CancellationToken token)
     {
-        foreach (JudgedRequest request in judged)
+        foreach (RequestAnswer request in answers)
         {
             bool done = request.Outcome == RequestOutcome.Fulfilled;
             log.RequestSettled(session.Volume.Key.ToString(), request.Name, request.Outcome.ToString(), request.Message);
-            notices.Tell(session.Volume, new(
-                done ? NoticeReason.RequestFulfilled : NoticeReason.RequestRefused, $"{request.Name}: {request.Message}", IsWarning: !done));
+            events.Send(session.Volume, new(
+                done ? EventReason.RequestFulfilled : EventReason.RequestRefused, $"{request.Name}: {request.Message}", IsWarning: !done));
             session.Waiting = null;
             session.Unwritten.Remove(request.Name);
             await RemoveAsync(session, request, token);
@@ -105,11 +105,11 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender notices,
             return false;
         }
 
-        return time.GetElapsedTime(waiting.Since) >= Patience;
+        return time.GetElapsedTime(waiting.Since) >= RefusalDelay;
     }
 
     /// <summary>Only if the request is still the one that was judged.</summary>
-    private async Task RemoveAsync(VolumeSession session, JudgedRequest request, CancellationToken token)
+    private async Task RemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
     {
         JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
         Resource<ReplicatedVolume>? latest = session.Volume;
@@ -139,7 +139,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender notices,
         }
     }
 
-    private RequestStatus ToStatus(JudgedRequest request) => new()
+    private RequestStatus ToStatus(RequestAnswer request) => new()
     {
         Verb = request.Name,
         Outcome = request.Outcome,

@@ -55,7 +55,7 @@ public static class RequestName
 }
 
 /// <summary>A request that was judged: its annotation goes, status.lastRequest and an Event tell what became of it.</summary>
-public sealed record JudgedRequest(string Name, RequestOutcome Outcome, string Message)
+public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string Message)
 {
     /// <summary>The annotation's value when the request was judged. If it has another value later, that is a new request.</summary>
     public string Value { get; init; } = "";
@@ -81,7 +81,7 @@ public sealed record VolumeRequests
     public IReadOnlyDictionary<string, string> Given { get; private init; } = new Dictionary<string, string>();
 
     /// <summary>What cannot be read as a request, or has expired: refused at once.</summary>
-    public IReadOnlyList<JudgedRequest> Unreadable { get; private init; } = [];
+    public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
 
     /// <param name="annotations">Of the volume.</param>
     /// <param name="now">By this process's clock.</param>
@@ -93,7 +93,7 @@ public sealed record VolumeRequests
             : null;
 
         HashSet<string> present = new(StringComparer.Ordinal);
-        List<JudgedRequest> unreadable = [];
+        List<RequestAnswer> unreadable = [];
         string? Request(string name)
         {
             string key = RequestAnnotation.Of(name)[0];
@@ -165,7 +165,7 @@ public sealed record VolumeRequests
         return Printable.Of(text.Length > MaxValueLength ? text[..MaxValueLength] : text);
     }
 
-    private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<JudgedRequest> unreadable)
+    private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<RequestAnswer> unreadable)
     {
         if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || ofTerm <= 0)
         {
@@ -184,7 +184,7 @@ public sealed record VolumeRequests
         return new FailoverRequest(ofTerm, point, acceptedUid, acceptedUid is not null);
     }
 
-    private static string? Node(string? value, string name, List<JudgedRequest> unreadable)
+    private static string? Node(string? value, string name, List<RequestAnswer> unreadable)
     {
         if (value is { Length: 0 })
         {

@@ -14,7 +14,7 @@ public static class StatusDiff
     public static bool Differs(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) => Of(before) != Of(now);
 
     public static bool DiffersAtAll(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) =>
-        VolumeDocument.ToJson(WithoutSightings(before)) != VolumeDocument.ToJson(WithoutSightings(now));
+        VolumeDocument.ToJson(WithoutTimestamps(before)) != VolumeDocument.ToJson(WithoutTimestamps(now));
 
     private static string Of(ReplicatedVolumeStatus status) => VolumeDocument.ToJson(status with
     {
@@ -44,7 +44,7 @@ public static class StatusDiff
     });
 
     /// <summary>When an agent was last seen is worth writing only with something else: at rest that is always now.</summary>
-    private static ReplicatedVolumeStatus WithoutSightings(ReplicatedVolumeStatus status) => status with
+    private static ReplicatedVolumeStatus WithoutTimestamps(ReplicatedVolumeStatus status) => status with
     {
         Replicas = [.. status.Replicas.Select(r => r with { LastSeen = r.Online ? null : r.LastSeen })],
         Conditions = [.. status.Conditions.Select(c => c with { LastTransitionTime = null, ObservedGeneration = null })],

@@ -19,21 +19,21 @@ internal sealed class StatusPublisher
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(10);
     private const int CounterWritesPerSecond = 20;
 
-    private static readonly TimeSpan WriteBound = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(5);
 
     private readonly StatusWriter<ReplicatedVolume> writer;
     private readonly VolumeSessions sessions;
-    private readonly VolumeEventSender notices;
+    private readonly VolumeEventSender events;
     private readonly VolumeMetrics metrics;
     private readonly TimeProvider time;
     private readonly ILogger<StatusPublisher> log;
 
-    public StatusPublisher(IKubernetes api, VolumeSessions sessions, VolumeEventSender notices, VolumeMetrics metrics, TimeProvider time,
+    public StatusPublisher(IKubernetes api, VolumeSessions sessions, VolumeEventSender events, VolumeMetrics metrics, TimeProvider time,
         ILogger<StatusPublisher> log)
     {
         writer = new(api, ResourceVolumes.Type, new StatusWriterOptions { ForeignFields = VolumeRecordObject.FieldNames }, time);
         this.sessions = sessions;
-        this.notices = notices;
+        this.events = events;
         this.metrics = metrics;
         this.time = time;
         this.log = log;
@@ -44,14 +44,14 @@ internal sealed class StatusPublisher
     public async Task<bool> PublishAsync(VolumeSession session, ReplicatedVolumeStatus now, VolumePlan? plan, CancellationToken token)
     {
         ReplicatedVolumeStatus before = session.Before;
-        bool isNews = session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
-        if (!isNews && !(CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now)))
+        bool isSignificant = session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
+        if (!isSignificant && !(CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now)))
         {
             return true;
         }
 
         using CancellationTokenSource bound = CancellationTokenSource.CreateLinkedTokenSource(token);
-        bound.CancelAfter(WriteBound);
+        bound.CancelAfter(WriteTimeout);
         try
         {
             StatusWriteResult<ReplicatedVolume> result = await writer.WriteAsync(session.Volume, now, bound.Token);
@@ -69,22 +69,22 @@ internal sealed class StatusPublisher
 
         session.Published = now;
         session.PublishedAt = time.GetTimestamp();
-        Tell(session, before, now, plan);
+        SendEvents(session, before, now, plan);
         return true;
     }
 
-    private void Tell(VolumeSession session, ReplicatedVolumeStatus before, ReplicatedVolumeStatus now, VolumePlan? plan)
+    private void SendEvents(VolumeSession session, ReplicatedVolumeStatus before, ReplicatedVolumeStatus now, VolumePlan? plan)
     {
-        if (plan?.Switchover is { Step: not SwitchoverStep.NotReady } || plan?.Situation == VolumeSituation.SwitchingOver
+        if (plan?.Switchover is { Step: not SwitchoverStep.NotReady } || plan?.State == VolumeState.SwitchingOver
             || StatusEvents.WasSwitchingOver(before))
         {
             session.IsSwitchingOver = true;
         }
 
-        foreach (VolumeNotice notice in StatusEvents.Between(before, now, session.IsSwitchingOver, session.ServedTerm))
+        foreach (VolumeEvent volumeEvent in StatusEvents.Between(before, now, session.IsSwitchingOver, session.ServedTerm))
         {
-            notices.Tell(session.Volume, notice);
-            if (notice.Reason == NoticeReason.SwitchedOver)
+            events.Send(session.Volume, volumeEvent);
+            if (volumeEvent.Reason == EventReason.SwitchedOver)
             {
                 session.IsSwitchingOver = false;
                 metrics.SwitchedOver(session.Volume.Key);

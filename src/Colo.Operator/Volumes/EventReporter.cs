@@ -7,66 +7,66 @@ using Colo.Operator.Metrics;
 namespace Colo.Operator.Volumes;
 
 /// <summary>Tells of a round's steps: to the log all of them, to people those that a status does not show.</summary>
-internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender notices, VolumeMetrics metrics, ILogger<EventReporter> log)
+internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender events, VolumeMetrics metrics, ILogger<EventReporter> log)
 {
-    public void Tell(VolumeSession session, VolumeOutcome round)
+    public void Report(VolumeSession session, VolumeOutcome outcome)
     {
         string name = session.Volume.Key.ToString();
-        string? situation = round.Plan?.Situation.ToString();
-        foreach (ReconcileEvent happened in round.Events)
+        string? state = outcome.Plan?.State.ToString();
+        foreach (ReconcileEvent happened in outcome.Events)
         {
             if (happened.Failed)
             {
-                TellFailure(session, round, happened.Message);
+                ReportFailure(session, outcome, happened.Message);
             }
-            else if (happened.Kind != situation)
+            else if (happened.Kind != state)
             {
-                log.Acted(name, happened.Message);
+                log.ActionDone(name, happened.Message);
             }
-            else if (session.Situation != situation)
+            else if (session.State != state)
             {
-                session.Situation = situation;
-                log.Situation(name, situation, round.Status.Phase.ToString(), round.Status.Message);
+                session.State = state;
+                log.State(name, state, outcome.Status.Phase.ToString(), outcome.Status.Message);
             }
         }
 
-        TellRolledBack(session, round);
-        TellFormerReplicas(session, round);
-        TellOlderAgents(session, round);
+        ReportRollback(session, outcome);
+        ReportFormerReplicas(session, outcome);
+        ReportOutdatedAgents(session, outcome);
     }
 
-    private void TellRolledBack(VolumeSession session, VolumeOutcome round)
+    private void ReportRollback(VolumeSession session, VolumeOutcome outcome)
     {
-        if (round.Seen.Record is { } record && round.Seen.StatusOf(record.Primary) is { RolledBackBytes: > 0 } primary
-            && session.Told.Add($"rolled back under term {record.Term}"))
+        if (outcome.Seen.Record is { } record && outcome.Seen.StatusOf(record.Primary) is { RolledBackBytes: > 0 } primary
+            && session.Reported.Add($"rolled back under term {record.Term}"))
         {
-            notices.Tell(session.Volume, new(
-                NoticeReason.RolledBack,
+            events.Send(session.Volume, new(
+                EventReason.RolledBack,
                 $"{record.Secondary} had changed up to {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} alone before term {record.Term}; "
                 + $"these blocks are overwritten with those of {record.Primary}",
                 IsWarning: true));
         }
     }
 
-    private void TellFailure(VolumeSession session, VolumeOutcome round, string message)
+    private void ReportFailure(VolumeSession session, VolumeOutcome outcome, string message)
     {
-        log.NotDone(session.Volume.Key.ToString(), message);
-        if (round.Plan is { IsInSync: true, Actions: [VolumeAction.Checkpoint, ..] })
+        log.ActionFailed(session.Volume.Key.ToString(), message);
+        if (outcome.Plan is { IsInSync: true, Actions: [VolumeAction.Checkpoint, ..] })
         {
-            notices.Tell(session.Volume, new(NoticeReason.CheckpointFailed, message, IsWarning: true));
+            events.Send(session.Volume, new(EventReason.CheckpointFailed, message, IsWarning: true));
         }
-        else if (round.Plan?.Situation is VolumeSituation.TakingOver or VolumeSituation.Promoting)
+        else if (outcome.Plan?.State is VolumeState.TakingOver or VolumeState.Promoting)
         {
             metrics.FailoverFailed(session.Volume.Key);
         }
     }
 
     /// <summary>Once a node and volume, and again after it was newer: a rollout that stands still is seen on the volumes that it concerns.</summary>
-    private void TellOlderAgents(VolumeSession session, VolumeOutcome round)
+    private void ReportOutdatedAgents(VolumeSession session, VolumeOutcome outcome)
     {
-        foreach (AgentNode node in round.Seen.Sights.Keys.Select(cluster.Agents.Describe))
+        foreach (AgentNode node in outcome.Seen.Agents.Keys.Select(cluster.Agents.Describe))
         {
-            string told = $"{node.Node} is older";
+            string key = $"{node.Node} is older";
             if (node is not { Answers: true, Status: { } status })
             {
                 continue;
@@ -74,12 +74,12 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender noti
 
             if (status.ApiLevel >= AgentApiLevel.Current)
             {
-                session.Told.Remove(told);
+                session.Reported.Remove(key);
             }
-            else if (session.Told.Add(told))
+            else if (session.Reported.Add(key))
             {
-                notices.Tell(session.Volume, new(
-                    NoticeReason.AgentOutdated,
+                events.Send(session.Volume, new(
+                    EventReason.AgentOutdated,
                     $"the agent of {node.Node} (version {(status.Version.Length > 0 ? status.Version : "unknown")}) speaks level {Math.Max(1, status.ApiLevel)} of the "
                     + $"agents' interface and this operator {AgentApiLevel.Current}: it is asked each second instead of followed; upgrade the agents",
                     IsWarning: true));
@@ -89,16 +89,16 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender noti
 
     /// <summary>Reports copies of an earlier volume with the same name. They are left alone. There is one Event for each node, however many copies its agent
     /// reports.</summary>
-    private void TellFormerReplicas(VolumeSession session, VolumeOutcome round)
+    private void ReportFormerReplicas(VolumeSession session, VolumeOutcome outcome)
     {
-        foreach (string node in round.Seen.Sights.Keys)
+        foreach (string node in outcome.Seen.Agents.Keys)
         {
             VolumeStatus? other = cluster.Agents.Describe(node).Volumes
                 .FirstOrDefault(v => (v.Namespace, v.Name) == (session.Volume.Key.Namespace, session.Volume.Key.Name) && v.Uid != session.Uid);
-            if (other is not null && session.Told.Add($"{node} holds a former volume"))
+            if (other is not null && session.Reported.Add($"{node} holds a former volume"))
             {
-                notices.Tell(session.Volume, new(
-                    NoticeReason.StaleReplicaRefused,
+                events.Send(session.Volume, new(
+                    EventReason.StaleReplicaRefused,
                     $"{node} still holds a replica of an earlier volume of this name (uid {other.Uid}); it is left alone",
                     IsWarning: true));
             }

@@ -3,9 +3,8 @@ using Colo.Contracts;
 namespace Colo.Operator.Volumes;
 
 /// <summary>
-/// The record of one volume as a round reads it: the first read is answered from the copy that the informer keeps, each later one by the
-/// API server. A round that finds nothing to do then asks nobody; one that is about to act has looked at the record. Changes always go to
-/// the record, by compare-and-swap.
+/// Answers the first read of each reconcile from the informer's cache, and later reads from the API server. So an idle reconcile makes no
+/// API call, and a reconcile that changes a replica has read the current record. Writes always go to the API server.
 /// </summary>
 internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeRecordStore
 {
@@ -14,9 +13,9 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeR
 
     public string Location => record.Location;
 
-    public void Begin(VolumeRecord? seen)
+    public void Begin(VolumeRecord? cached)
     {
-        copy = seen;
+        copy = cached;
         mayAnswerFromCopy = true;
     }
 
@@ -36,6 +35,6 @@ internal sealed class ReconcileRecordStore(IVolumeRecordStore record) : IVolumeR
     public Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
         record.TryReplaceAsync(expected, next, token);
 
-    /// <summary>The record goes with its object: until the last finalizer is off, whoever deletes a replica must know its term.</summary>
+    /// <summary>The record is deleted with its object. Until then, deleting a replica still needs the term.</summary>
     public Task DeleteAsync(CancellationToken token) => Task.CompletedTask;
 }

@@ -9,14 +9,14 @@ namespace Colo.Operator.Volumes;
 /// What the operator remembers of one volume between rounds: waits after failures, when what was written. Losing it costs a look at the
 /// API server, nothing else. One round at a time.
 /// </summary>
-internal sealed class VolumeSession(string uid, VolumeDriver driver, ReconcileRecordStore record)
+internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, ReconcileRecordStore record)
 {
     private Resource<ReplicatedVolume>? informed;
     private Resource<ReplicatedVolume>? newest;
 
     public string Uid => uid;
 
-    public VolumeDriver Driver => driver;
+    public VolumeReconciler Reconciler => reconciler;
 
     public ReconcileRecordStore Record => record;
 
@@ -34,7 +34,7 @@ internal sealed class VolumeSession(string uid, VolumeDriver driver, ReconcileRe
     public HashSet<string> TakenRequests { get; } = new(StringComparer.Ordinal);
 
     /// <summary>By the name of a request: its annotation's value, and the answer that could not be written yet. It is not carried out again.</summary>
-    public Dictionary<string, (string Value, JudgedRequest Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
+    public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The last term under which the volume was seen served; null: not by this process.</summary>
     public long? ServedTerm { get; set; }
@@ -46,16 +46,16 @@ internal sealed class VolumeSession(string uid, VolumeDriver driver, ReconcileRe
     public long? FailoverBegan { get; set; }
 
     /// <summary>What was said once and is not said again: replicas of other volumes, unreachable agents.</summary>
-    public HashSet<string> Told { get; } = new(StringComparer.Ordinal);
+    public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
     /// <summary>How long the volume waits now because too many others wait for the same node; zero: it does not.</summary>
     public TimeSpan RetryDelay { get; set; }
 
     /// <summary>As last logged.</summary>
-    public string? Situation { get; set; }
+    public string? State { get; set; }
 
     /// <summary>The newest object known: what the informer showed, unless a write of ours was answered since.</summary>
-    public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no round has begun");
+    public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no outcome has begun");
 
     /// <summary>The status that a new one is compared with.</summary>
     public ReplicatedVolumeStatus Before => Published ?? Volume.Value.Status ?? new ReplicatedVolumeStatus();

@@ -12,7 +12,7 @@ internal sealed class VolumeSessions(IKubernetes api, IAgents agents, OperatorOp
 {
     private readonly ConcurrentDictionary<ObjectKey, VolumeSession> sessions = new();
 
-    private readonly DriverOptions driverOptions = new()
+    private readonly ReconcilerOptions reconcilerOptions = new()
     {
         Arbiter = ArbiterPlace.Kubernetes,
         GuestTcp = options.GuestTcp,
@@ -30,11 +30,11 @@ internal sealed class VolumeSessions(IKubernetes api, IAgents agents, OperatorOp
                 return known;
             }
 
-            log.AnotherVolume(volume.Key.ToString(), volume.Uid, known.Uid);
+            log.VolumeRecreated(volume.Key.ToString(), volume.Uid, known.Uid);
         }
 
         ReconcileRecordStore record = new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, volume.Uid));
-        VolumeSession session = new(volume.Uid, new VolumeDriver(volume.Uid, agents, record, driverOptions, time), record) { PublishedAt = time.GetTimestamp() };
+        VolumeSession session = new(volume.Uid, new VolumeReconciler(volume.Uid, agents, record, reconcilerOptions, time), record) { PublishedAt = time.GetTimestamp() };
         sessions[volume.Key] = session;
         return session;
     }

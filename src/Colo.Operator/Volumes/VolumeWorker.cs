@@ -10,22 +10,19 @@ using Colo.Operator.Status;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>
-/// One round of one volume: what is there (informers, agents, record), what is wanted (spec, annotations, cordons), then the driver's round,
-/// with the finalizers and the status before its side effects and the answers to people after them. Keeps nothing that its death would lose.
-/// </summary>
+/// <summary>Reconciles the volumes that the work queue hands out. The operator may crash between any two steps.</summary>
 internal sealed class VolumeWorker(
     ClusterWatch cluster,
     NodeInventory nodes,
     VolumeSessions sessions,
     StatusPublisher publisher,
-    VolumeTeardown teardown,
-    RequestHandler desk,
+    FinalizerManager finalizers,
+    RequestHandler requestHandler,
     QuiescedCheckpoint quiesce,
-    EventReporter report,
+    EventReporter reporter,
     UnreachableAgents unreachable,
-    WaitingLimit limit,
-    VolumeEventSender notices,
+    WorkerLimit limit,
+    VolumeEventSender events,
     VolumeMetrics metrics,
     ILogger<VolumeWorker> log) : IReconciler
 {
@@ -51,130 +48,132 @@ internal sealed class VolumeWorker(
             return ReconcileResult.Done;
         }
 
-        try
-        {
-            return await WorkAsync(session, token);
-        }
-        catch (ReconcileOutdatedException)
-        {
-            return ReconcileResult.After(Soon);
-        }
-        catch (TooManyWaitingException e)
-        {
-            if (session.RetryDelay == TimeSpan.Zero)
-            {
-                log.Postponed(key.ToString(), e.Message);
-            }
-
-            session.RetryDelay = session.RetryDelay == TimeSpan.Zero ? FirstRetryDelay : session.RetryDelay * 2 < LongestRetryDelay ? session.RetryDelay * 2 : LongestRetryDelay;
-            return ReconcileResult.After(session.RetryDelay);
-        }
+        return ReconcileResult.After(await ReconcileAsync(session, token));
     }
 
-    private async Task<ReconcileResult> WorkAsync(VolumeSession session, CancellationToken token)
+    /// <returns>The delay until the next reconcile.</returns>
+    private async Task<TimeSpan> ReconcileAsync(VolumeSession session, CancellationToken token)
     {
-        VolumeRequests requests = desk.Read(session);
-        using WaitingLimit.Place place = limit.Open();
-
-        // Ends before the place is given back: a guest may take long to thaw.
-        await using QuiescedCheckpoint.Window window = quiesce.Open(session.Volume);
+        // 1. Observe.
+        VolumeRequests requests = requestHandler.Read(session);
+        ReconcileRequest request = ToRequest(session.Volume, requests);
         session.Record.Begin(VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status));
-        VolumeOutcome round = await session.Driver.ReconcileAsync(
-            new ReconcileRequest(session.Volume.Value, requests.ToIntent(session.Volume.IsBeingDeleted))
-            {
-                Holders = VolumeFinalizers.NodesOf(session.Volume.Metadata.Finalizers, cluster.KnownNodes.Concat(NamedIn(session.Volume.Value.Status))),
-                Candidates = nodes.Facts(),
-                Decided = (decision, t) => PrepareAsync(session, decision, window, place, t),
-            },
-            token);
-        return await FinishAsync(session, requests, round, token);
-    }
+        VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
 
-    /// <summary>Before the first side effect of a round: whoever deletes the volume from here on has to wait for it to be undone.</summary>
-    private async Task PrepareAsync(VolumeSession session, ReconcileDecision decision, QuiescedCheckpoint.Window window, WaitingLimit.Place place, CancellationToken token)
-    {
-        if (place.TryTake(decision.Plan, session.Volume.Key.Namespace) is { } busy)
+        // 2. Plan, and reserve the worker and the disk space that the plan needs.
+        ReconcileDecision decision = await session.Reconciler.PlanAsync(request, seen, token);
+        if (decision.Plan is not { } plan)
         {
-            throw new TooManyWaitingException(busy);
+            return await PublishResultAsync(session, requests, decision.WithoutActions(), token);
+        }
+
+        using WorkerLimit.Slot slot = limit.Open();
+        if (slot.TryTake(plan, session.Volume.Key.Namespace) is { } busy)
+        {
+            return Postpone(session, busy);
         }
 
         session.RetryDelay = TimeSpan.Zero;
-        if (!nodes.TryPromise(session.Uid, session.Volume.Value.Spec, decision.Plan.NewCopies))
+        if (!nodes.TryPromise(session.Uid, session.Volume.Value.Spec, plan.NewCopies))
         {
-            throw new ReconcileOutdatedException("other volumes have taken the room");
+            return Soon;
         }
 
-        bool acts = decision.Plan.Actions.Count > 0;
-        if (acts && !session.Volume.IsBeingDeleted && !await teardown.HoldAsync(session, decision.Nodes, token))
+        // 3. Ensure finalizers. From here on, a deletion waits until the side effects are undone.
+        if (plan.Actions.Count > 0 && !session.Volume.IsBeingDeleted && !await finalizers.EnsureAsync(session, decision.Nodes, token))
         {
-            throw new ReconcileOutdatedException("it is being deleted");
+            return Soon;
         }
 
-        metrics.Follow(session, decision);
-        if (decision.Plan.Situation == VolumeSituation.TakingOver)
+        // 4. Publish the status.
+        if (!await PublishStatusAsync(session, decision, plan, token))
         {
-            // The record before the status: a takeover is as late as it may be already, and who dies here has begun it.
-            session.IsSwitchingOver = false;
-            notices.Tell(session.Volume, new(NoticeReason.FailingOver, decision.Plan.Message, IsWarning: true));
-            return;
+            return Soon;
         }
 
-        bool published = await publisher.PublishAsync(session, Complete(session, decision.Status, decision.Plan, decision.Seen), decision.Plan, token);
+        // 5. Execute. The guest thaws before the slot is released, because thawing may take long.
+        await using IAsyncDisposable? frozenGuest = await quiesce.FreezeIfNeededAsync(session.Volume, plan, token);
+        VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
 
-        // A promotion does not wait for its status to be told.
-        if (!published && acts && decision.Plan.Phase != VolumePhase.FailingOver)
-        {
-            throw new ReconcileOutdatedException("the volume changed meanwhile");
-        }
-
-        await window.FreezeForAsync(decision.Plan, token);
+        // 6. Publish the result.
+        return await PublishResultAsync(session, requests, outcome, token);
     }
 
-    private async Task<ReconcileResult> FinishAsync(VolumeSession session, VolumeRequests requests, VolumeOutcome round, CancellationToken token)
-    {
-        report.Tell(session, round);
-        await teardown.LetGoAsync(session, round, token);
-        if (session.Volume.IsBeingDeleted)
+    private ReconcileRequest ToRequest(Resource<ReplicatedVolume> volume, VolumeRequests requests) =>
+        new(volume.Value, requests.ToIntent(volume.IsBeingDeleted))
         {
-            return ReconcileResult.After(round.RequeueAfter);
+            Holders = VolumeFinalizers.NodesOf(volume.Metadata.Finalizers, cluster.KnownNodes.Concat(NamedIn(volume.Value.Status))),
+            Candidates = nodes.Facts(),
+        };
+
+    private TimeSpan Postpone(VolumeSession session, string busy)
+    {
+        if (session.RetryDelay == TimeSpan.Zero)
+        {
+            log.Postponed(session.Volume.Key.ToString(), busy);
         }
 
-        IReadOnlyList<JudgedRequest> judged = desk.Judge(session, requests, round.Settled);
-        if (round.Plan is null || judged.Count > 0 || (round.Plan.Situation == VolumeSituation.TakingOver && !round.Worked))
+        session.RetryDelay = TimeSpan.FromTicks(Math.Clamp(session.RetryDelay.Ticks * 2, FirstRetryDelay.Ticks, LongestRetryDelay.Ticks));
+        return session.RetryDelay;
+    }
+
+    /// <returns>False: the volume may have changed since it was observed, so the plan must not run.</returns>
+    private async Task<bool> PublishStatusAsync(VolumeSession session, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
+    {
+        metrics.Observe(session, plan, decision.Seen);
+        if (plan.State == VolumeState.TakingOver)
         {
-            ReplicatedVolumeStatus status = desk.Note(Complete(session, round.Status, round.Plan, round.Seen), judged);
-            bool published = await publisher.PublishAsync(session, status, round.Plan, token);
-            if (published)
+            // The guest is waiting, so change the record first. If the operator crashes after that, its successor completes the failover.
+            session.IsSwitchingOver = false;
+            events.Send(session.Volume, new(EventReason.FailingOver, plan.Message, IsWarning: true));
+            return true;
+        }
+
+        bool published = await publisher.PublishAsync(session, Complete(session, decision.Status, plan, decision.Seen), plan, token);
+
+        // A promotion continues even if its status could not be written.
+        return published || plan.Actions.Count == 0 || plan.Phase == VolumePhase.FailingOver;
+    }
+
+    private async Task<TimeSpan> PublishResultAsync(
+        VolumeSession session, VolumeRequests requests, VolumeOutcome outcome, CancellationToken token)
+    {
+        reporter.Report(session, outcome);
+        await finalizers.ReleaseAsync(session, outcome, token);
+        if (session.Volume.IsBeingDeleted)
+        {
+            return outcome.RequeueAfter;
+        }
+
+        IReadOnlyList<RequestAnswer> answers = requestHandler.Answer(session, requests, outcome.Settled);
+        if (outcome.Plan is null || answers.Count > 0 || (outcome.Plan.State == VolumeState.TakingOver && !outcome.Worked))
+        {
+            ReplicatedVolumeStatus status = Complete(session, outcome.Status, outcome.Plan, outcome.Seen);
+            if (await publisher.PublishAsync(session, requestHandler.WithLastRequest(status, answers), outcome.Plan, token))
             {
-                await desk.CloseAsync(session, judged, token);
+                await requestHandler.CloseAsync(session, answers, token);
             }
             else
             {
-                RequestHandler.Keep(session, judged);
+                RequestHandler.KeepUnwritten(session, answers);
             }
 
-            return ReconcileResult.After(judged.Count > 0 ? Soon : round.RequeueAfter);
+            return answers.Count > 0 ? Soon : outcome.RequeueAfter;
         }
 
-        // What is asked of an unready volume is judged again before it is refused.
-        TimeSpan next = session.Waiting is not null && round.RequeueAfter > RequestHandler.LookAgain ? RequestHandler.LookAgain : round.RequeueAfter;
-        return ReconcileResult.After(next);
+        // A request that cannot run yet is evaluated again before it is refused.
+        return session.Waiting is not null && outcome.RequeueAfter > RequestHandler.RecheckInterval
+            ? RequestHandler.RecheckInterval
+            : outcome.RequeueAfter;
     }
 
     private static IEnumerable<string> NamedIn(ReplicatedVolumeStatus? status) =>
         status is null ? [] : status.Replicas.Select(r => r.Node).Append(status.CurrentPrimary).Append(status.CurrentSecondary).Where(n => n.Length > 0);
 
-    /// <summary>What the driver does not know of: the last request, and why agents cannot be reached.</summary>
+    /// <summary>Adds what only the operator knows: the last request, and why agents are unreachable.</summary>
     private ReplicatedVolumeStatus Complete(VolumeSession session, ReplicatedVolumeStatus status, VolumePlan? plan, VolumeObservation seen)
     {
-        bool looksForNodes = plan?.Situation is VolumeSituation.Unplaced or VolumeSituation.Unrecorded;
-        return unreachable.Note(status, looksForNodes ? cluster.Agents.Nodes : seen.Sights.Keys) with { LastRequest = session.Before.LastRequest };
+        bool looksForNodes = plan?.State is VolumeState.Unplaced or VolumeState.Unrecorded;
+        return unreachable.Note(status, looksForNodes ? cluster.Agents.Nodes : seen.Agents.Keys) with { LastRequest = session.Before.LastRequest };
     }
 }
-
-/// <summary>What the round was decided on is no longer so: decide again.</summary>
-internal sealed class ReconcileOutdatedException(string message) : Exception(message);
-
-/// <summary>Too many other volumes wait for the same party.</summary>
-/// <param name="party">A node, or volumes of a namespace.</param>
-internal sealed class TooManyWaitingException(string party) : Exception(party);

@@ -101,7 +101,7 @@ internal sealed class Run
     }
 
     private bool IsProtected() =>
-        world.Operator!.Situation == VolumeSituation.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync };
+        world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync };
 
     /// <summary>Pauses the guests, then checks every sector and compares both copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)

@@ -5,7 +5,7 @@ namespace Colo.Control.Tests;
 public sealed class ReadmeTableTests
 {
     [Theory]
-    [InlineData(typeof(VolumeSituation))]
+    [InlineData(typeof(VolumeState))]
     [InlineData(typeof(SwitchoverStep))]
     public void The_table_of_the_README_has_exactly_the_states_of_the_code(Type states)
     {
@@ -18,7 +18,7 @@ public sealed class ReadmeTableTests
     [Fact]
     public void The_README_names_no_situation_that_the_code_does_not_have()
     {
-        string[] known = [.. Enum.GetNames<VolumeSituation>(), .. Enum.GetNames<SwitchoverStep>(), "situation", "step"];
+        string[] known = [.. Enum.GetNames<VolumeState>(), .. Enum.GetNames<SwitchoverStep>(), "state", "step"];
 
         File.ReadLines(Readme()).Where(l => l.StartsWith("| ", StringComparison.Ordinal)).Select(l => l.Split('|')[1].Trim())
             .ShouldAllBe(cell => known.Contains(cell));

@@ -106,21 +106,21 @@ internal sealed class MortalHandler(Mortality mortality) : DelegatingHandler
     }
 }
 
-internal sealed class MortalAgents(AgentWatcher feed, Mortality mortality) : IAgents
+internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : IAgents
 {
-    public bool AnnouncesChanges => feed.AnnouncesChanges;
+    public bool AnnouncesChanges => watcher.AnnouncesChanges;
 
-    public bool NodesAreClaims => feed.NodesAreClaims;
+    public bool NodesAreClaims => watcher.NodesAreClaims;
 
-    public IReadOnlyCollection<string> NodesOf(string uid) => feed.NodesOf(uid);
+    public IReadOnlyCollection<string> NodesOf(string uid) => watcher.NodesOf(uid);
 
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        feed.LookAsync(uid, nodes, token);
+        watcher.LookAsync(uid, nodes, token);
 
     public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        feed.AskAsync(uid, nodes, token);
+        watcher.AskAsync(uid, nodes, token);
 
-    public Colo.Contracts.Agent.AgentClient Client(string node) => new MortalClient(feed.Client(node), mortality);
+    public Colo.Contracts.Agent.AgentClient Client(string node) => new MortalClient(watcher.Client(node), mortality);
 }
 
 internal sealed class MortalClient(Colo.Contracts.Agent.AgentClient inner, Mortality mortality) : Colo.Contracts.Agent.AgentClient

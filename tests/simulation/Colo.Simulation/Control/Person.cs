@@ -15,14 +15,14 @@ internal sealed class Person(SimWorld world)
     /// <summary>True if the only copy that may serve is reported as damaged. Only the user may then accept data loss.</summary>
     public bool MustDecide()
     {
-        if (world.Operator!.Situation == VolumeSituation.RecordLost)
+        if (world.Operator!.Situation == VolumeState.RecordLost)
         {
             return world.Machines.Any(m => IsDamage(m.Agent?.Volume.Fault));
         }
 
         if (world.Arbiter.Record is not { } record
             || world.Operator.Situation
-                is not (VolumeSituation.PrimaryLost or VolumeSituation.Promoting or VolumeSituation.PrimaryUnprepared))
+                is not (VolumeState.PrimaryLost or VolumeState.Promoting or VolumeState.PrimaryUnprepared))
         {
             return false;
         }
@@ -37,7 +37,7 @@ internal sealed class Person(SimWorld world)
 
     public async Task HelpAsync(SimProcess watcher)
     {
-        if (world.Operator!.Situation is VolumeSituation.Promoting or VolumeSituation.PrimaryLost
+        if (world.Operator!.Situation is VolumeState.Promoting or VolumeState.PrimaryLost
             && (world.Operator.Message.Contains("holds no checkpoint", StringComparison.Ordinal)
                 || world.Operator.Message.Contains("no longer holds its last checkpoint", StringComparison.Ordinal)))
         {

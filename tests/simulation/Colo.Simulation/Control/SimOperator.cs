@@ -14,23 +14,23 @@ internal sealed class SimOperator
 
     private readonly SimWorld world;
     private readonly SimProcess process;
-    private readonly VolumeDriver driver;
+    private readonly VolumeReconciler reconciler;
 
     private SimOperator(SimWorld world)
     {
         this.world = world;
         process = world.NewProcess("operator");
-        driver = new VolumeDriver(
+        reconciler = new VolumeReconciler(
             SimWorld.Uid,
             new SimAgents(process, Node, world),
             world.Mutant.Wrap(new SimRecordStore(process, Node, world.Network, world.Arbiter)),
-            new DriverOptions { Arbiter = ArbiterPlace.InDirectory(""), NewRecordId = world.NewGeneration },
+            new ReconcilerOptions { Arbiter = ArbiterPlace.InDirectory(""), NewRecordId = world.NewGeneration },
             process.Time);
     }
 
     public SimProcess Process => process;
 
-    public VolumeSituation? Situation { get; private set; }
+    public VolumeState? Situation { get; private set; }
 
     public string Message { get; private set; } = "";
 
@@ -49,17 +49,17 @@ internal sealed class SimOperator
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
             VolumeOutcome result =
-                await driver.ReconcileAsync(new ReconcileRequest(volume, intent) { Candidates = world.Candidates }, CancellationToken.None);
+                await reconciler.ReconcileAsync(new ReconcileRequest(volume, intent) { Candidates = world.Candidates }, CancellationToken.None);
             volume = volume with { Status = result.Status };
             if (result.Plan is { } plan)
             {
-                if (Situation != plan.Situation)
+                if (Situation != plan.State)
                 {
-                    world.Trace.Log($"{process.Name}: {plan.Situation}: {plan.Message}");
+                    world.Trace.Log($"{process.Name}: {plan.State}: {plan.Message}");
                 }
 
-                (Situation, Message) = (plan.Situation, plan.Message);
-                world.Coverage.Count($"situation:{plan.Situation}");
+                (Situation, Message) = (plan.State, plan.Message);
+                world.Coverage.Count($"situation:{plan.State}");
             }
 
             foreach (ReconcileEvent happened in result.Events.Where(e => e.Failed || e.Kind != Situation.ToString()))

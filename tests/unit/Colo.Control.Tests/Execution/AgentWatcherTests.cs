@@ -18,19 +18,19 @@ public sealed class AgentWatcherTests
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
-        await using AgentWatcher feed = NewFeed();
-        feed.Changed += changes.Enqueue;
-        feed.Set("node-a", agent.GrpcAddress);
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
-        feed.Describe("node-a").Status!.Pools.ShouldHaveSingleItem().Healthy.ShouldBeTrue();
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Changed += changes.Enqueue;
+        watcher.Set("node-a", agent.GrpcAddress);
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
+        watcher.Describe("node-a").Status!.Pools.ShouldHaveSingleItem().Healthy.ShouldBeTrue();
 
         changes.Clear();
         await agent.KillAsync();
-        await Eventually.TrueAsync(() => changes.Contains(new AgentChange("node-a", null)) && !feed.Describe("node-a").Answers, "its silence is announced");
-        await Eventually.TrueAsync(() => feed.Describe("node-a").SilentFor > TimeSpan.FromSeconds(1), "silence grows");
+        await Eventually.TrueAsync(() => changes.Contains(new AgentChange("node-a", null)) && !watcher.Describe("node-a").Answers, "its silence is announced");
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").SilentFor > TimeSpan.FromSeconds(1), "silence grows");
         await agent.StartAsync();
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard again");
-        feed.Describe("node-a").SilentFor.ShouldBe(TimeSpan.Zero);
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard again");
+        watcher.Describe("node-a").SilentFor.ShouldBe(TimeSpan.Zero);
     }
 
     [Fact]
@@ -38,15 +38,15 @@ public sealed class AgentWatcherTests
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
-        await using AgentWatcher feed = NewFeed();
-        feed.Set("node-a", agent.GrpcAddress);
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Set("node-a", agent.GrpcAddress);
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
         await agent.SignalAsync("STOP");
-        await Eventually.TrueAsync(() => !feed.Describe("node-a").Answers, "silent");
-        feed.Describe("node-a").SilentFor.ShouldBeGreaterThan(TimeSpan.FromSeconds(1), "silence counts from its last word, not from when it was noticed");
+        await Eventually.TrueAsync(() => !watcher.Describe("node-a").Answers, "silent");
+        watcher.Describe("node-a").SilentFor.ShouldBeGreaterThan(TimeSpan.FromSeconds(1), "silence counts from its last word, not from when it was noticed");
         await agent.SignalAsync("CONT");
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard again");
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard again");
     }
 
     [Fact]
@@ -55,73 +55,73 @@ public sealed class AgentWatcherTests
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
-        await using AgentWatcher feed = NewFeed();
-        feed.Changed += changes.Enqueue;
-        feed.Set("node-a", agent.GrpcAddress);
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Changed += changes.Enqueue;
+        watcher.Set("node-a", agent.GrpcAddress);
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
         new VolumeRecordFile(directory.File("records"), Uid).TryCreate(new(Uid, 1, "node-a", "", SecondaryState.None)).Done.ShouldBeTrue();
         await agent.Client.PrepareAsync(new PrepareRequest
         {
             Volume = new VolumeRef { Uid = Uid, Term = 1 }, Name = "v", Namespace = "test", Role = Role.Primary, SizeBytes = 4 << 20,
         });
-        await Eventually.TrueAsync(() => feed.NodesOf(Uid).Contains("node-a") && changes.Contains(new AgentChange("node-a", Uid)), "seen");
-        (await feed.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().Volume!.Role.ShouldBe(Role.Primary);
+        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Contains("node-a") && changes.Contains(new AgentChange("node-a", Uid)), "seen");
+        (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().Volume!.Role.ShouldBe(Role.Primary);
 
         changes.Clear();
         await agent.Client.DeleteAsync(new DeleteRequest { Volume = new VolumeRef { Uid = Uid, Term = 1 } });
-        await Eventually.TrueAsync(() => feed.NodesOf(Uid).Count == 0 && changes.Contains(new AgentChange("node-a", Uid)), "gone");
+        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Count == 0 && changes.Contains(new AgentChange("node-a", Uid)), "gone");
     }
 
     [Fact]
     public async Task A_node_that_is_heard_of_elsewhere_is_not_silent_for_long_and_does_not_answer_either()
     {
-        await using AgentWatcher feed = NewFeed();
-        feed.Set("node-a", "unix:/nowhere/grpc.sock");
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Set("node-a", "unix:/nowhere/grpc.sock");
         await Eventually.TrueAsync(
-            () => feed.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5), "silence grows from when it was first told of");
+            () => watcher.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5), "silence grows from when it was first told of");
 
-        feed.HeardFrom("node-a");
+        watcher.HeardFrom("node-a");
 
-        ObservedAgent sight = (await feed.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single();
-        sight.SilentFor.ShouldBeLessThan(TimeSpan.FromSeconds(5));
-        sight.Answers.ShouldBeFalse();
+        ObservedAgent agent = (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single();
+        agent.SilentFor.ShouldBeLessThan(TimeSpan.FromSeconds(5));
+        agent.Answers.ShouldBeFalse();
     }
 
     [Fact]
     public async Task A_node_whose_Lease_says_that_it_was_told_to_end_is_known_to_have_left_in_order_until_it_says_otherwise()
     {
-        await using AgentWatcher feed = NewFeed();
-        feed.Set("node-a", "unix:/nowhere/grpc.sock");
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Set("node-a", "unix:/nowhere/grpc.sock");
 
-        feed.HeardWhetherStopping("node-a", true);
-        (await feed.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeTrue();
+        watcher.HeardWhetherStopping("node-a", true);
+        (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeTrue();
 
-        feed.HeardWhetherStopping("node-a", false);
-        (await feed.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeFalse();
+        watcher.HeardWhetherStopping("node-a", false);
+        (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeFalse();
     }
 
     [Fact]
     public async Task A_node_that_nobody_told_of_is_silent_only_since_it_was_asked_for()
     {
-        await using AgentWatcher feed = NewFeed();
+        await using AgentWatcher watcher = NewFeed();
 
-        (await feed.LookAsync(Uid, ["node-x"], CancellationToken.None)).Single().SilentFor.ShouldBeLessThan(TimeSpan.FromSeconds(30));
-        Should.Throw<Grpc.Core.RpcException>(() => feed.Client("node-x")).StatusCode.ShouldBe(Grpc.Core.StatusCode.Unavailable);
+        (await watcher.LookAsync(Uid, ["node-x"], CancellationToken.None)).Single().SilentFor.ShouldBeLessThan(TimeSpan.FromSeconds(30));
+        Should.Throw<Grpc.Core.RpcException>(() => watcher.Client("node-x")).StatusCode.ShouldBe(Grpc.Core.StatusCode.Unavailable);
     }
 
     [Fact]
     public async Task An_agent_of_the_version_before_sends_no_heartbeats_and_is_polled()
     {
         await using FakeAgent old = await FakeAgent.StartAsync(apiLevel: 0);
-        await using AgentWatcher feed = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(50) });
-        feed.Set("node-a", old.Address);
+        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(50) });
+        watcher.Set("node-a", old.Address);
 
-        await Eventually.TrueAsync(() => old.Service.Polls > 5 && feed.Describe("node-a").Answers, "polled");
+        await Eventually.TrueAsync(() => old.Service.Polls > 5 && watcher.Describe("node-a").Answers, "polled");
         old.Service.Volumes = [new VolumeStatus { Uid = Uid, Role = Role.Secondary }];
-        await Eventually.TrueAsync(() => feed.NodesOf(Uid).Contains("node-a"), "its volume is seen");
+        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Contains("node-a"), "its volume is seen");
         old.Service.Volumes = [];
-        await Eventually.TrueAsync(() => feed.NodesOf(Uid).Count == 0, "and that it is gone");
+        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Count == 0, "and that it is gone");
         old.Service.Streams.ShouldBe(0);
     }
 
@@ -130,10 +130,10 @@ public sealed class AgentWatcherTests
     {
         await using FakeAgent busy = await FakeAgent.StartAsync(apiLevel: 2);
         busy.Service.NoStreamLeft = true;
-        await using AgentWatcher feed = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
-        feed.Set("node-a", busy.Address);
+        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
+        watcher.Set("node-a", busy.Address);
 
-        await Eventually.TrueAsync(() => busy.Service.Polls > 5 && busy.Service.Streams > 0 && feed.Describe("node-a").Answers, "polled");
+        await Eventually.TrueAsync(() => busy.Service.Polls > 5 && busy.Service.Streams > 0 && watcher.Describe("node-a").Answers, "polled");
         busy.Service.NoStreamLeft = false;
         int tried = busy.Service.Streams;
         await Eventually.TrueAsync(() => busy.Service.Streams > tried, "a stream is tried again");
@@ -145,11 +145,11 @@ public sealed class AgentWatcherTests
         TaskCompletionSource answer = new();
         await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
         agent.Service.Answers = answer.Task;
-        await using AgentWatcher feed = NewFeed(new AgentWatcherOptions { AnswerBound = TimeSpan.FromMinutes(5) });
-        feed.Set("node-a", agent.Address);
-        await Eventually.TrueAsync(() => feed.Describe("node-a").Answers, "heard");
+        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { AnswerBound = TimeSpan.FromMinutes(5) });
+        watcher.Set("node-a", agent.Address);
+        await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
-        Task<IReadOnlyList<ObservedAgent>>[] asked = [.. Enumerable.Range(0, 40).Select(i => feed.AskAsync($"v{i}", ["node-a"], CancellationToken.None))];
+        Task<IReadOnlyList<ObservedAgent>>[] asked = [.. Enumerable.Range(0, 40).Select(i => watcher.AskAsync($"v{i}", ["node-a"], CancellationToken.None))];
 
         await Eventually.TrueAsync(() => asked.Count(a => a.IsCompleted) == 32, "all but 8 have gone on");
         agent.Service.Questions.ShouldBe(8);
@@ -170,9 +170,9 @@ public sealed class AgentWatcherTests
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
         await using FakeAgent honest = await FakeAgent.StartAsync(apiLevel: 2);
         honest.Service.Volumes = [.. Enumerable.Range(0, 256).Select(i => new VolumeStatus { Uid = $"v{i}", Fault = new string('f', 4000) })];
-        await using AgentWatcher feed = NewFeed();
-        feed.Set("honest", honest.Address);
-        await Eventually.TrueAsync(() => feed.NodesOf("v255").Contains("honest"), "an agent with many volumes and long messages is heard");
+        await using AgentWatcher watcher = NewFeed();
+        watcher.Set("honest", honest.Address);
+        await Eventually.TrueAsync(() => watcher.NodesOf("v255").Contains("honest"), "an agent with many volumes and long messages is heard");
 
         switch (what)
         {
@@ -194,13 +194,13 @@ public sealed class AgentWatcherTests
                 break;
         }
 
-        feed.Set("hostile", hostile.Address);
+        watcher.Set("hostile", hostile.Address);
 
-        await FaultAsync(feed, "hostile", words);
-        feed.Describe("hostile").Answers.ShouldBeFalse();
-        feed.Describe("hostile").Volumes.Count.ShouldBeLessThan(600);
-        feed.Describe("honest").Answers.ShouldBeTrue();
-        feed.Describe("honest").Volumes.ShouldAllBe(v => v.Fault.Length < 700, "texts are cut, because the volume's object must hold them");
+        await FaultAsync(watcher, "hostile", words);
+        watcher.Describe("hostile").Answers.ShouldBeFalse();
+        watcher.Describe("hostile").Volumes.Count.ShouldBeLessThan(600);
+        watcher.Describe("honest").Answers.ShouldBeTrue();
+        watcher.Describe("honest").Volumes.ShouldAllBe(v => v.Fault.Length < 700, "texts are cut, because the volume's object must hold them");
     }
 
     [Fact]
@@ -234,26 +234,26 @@ public sealed class AgentWatcherTests
         await using FakeAgent late = await FakeAgent.StartAsync(2, expired);
         await using FakeAgent other = await FakeAgent.StartAsync(2, foreign);
         await using FakeAgent misnamed = await FakeAgent.StartAsync(2, me);
-        await using AgentWatcher feed = NewFeed(options);
-        feed.Set("trusted", trusted.Address);
-        feed.Set("late", late.Address);
-        feed.Set("other", other.Address);
-        feed.Set("misnamed", misnamed.Address);
+        await using AgentWatcher watcher = NewFeed(options);
+        watcher.Set("trusted", trusted.Address);
+        watcher.Set("late", late.Address);
+        watcher.Set("other", other.Address);
+        watcher.Set("misnamed", misnamed.Address);
         await using FakeAgent oneNodes = await FakeAgent.StartAsync(2, named);
-        feed.Set("node-n", oneNodes.Address);
-        feed.Set("node-m", oneNodes.Address);
+        watcher.Set("node-n", oneNodes.Address);
+        watcher.Set("node-m", oneNodes.Address);
 
-        await Eventually.TrueAsync(() => feed.Describe("trusted").Answers, "a certificate of our authority is trusted");
-        await FaultAsync(feed, "late", "not now");
-        await FaultAsync(feed, "other", "is not signed by a trusted CA");
-        await FaultAsync(feed, "misnamed", "is not for misnamed: its certificate is for colo-operator, but must be for colo-agent");
-        await Eventually.TrueAsync(() => feed.Describe("node-n").Answers, "a certificate for one node is that node's");
-        await FaultAsync(feed, "node-m", "is not for node-m: its certificate is for node-n.colo-agent");
-        feed.Describe("node-m").Answers.ShouldBeFalse();
+        await Eventually.TrueAsync(() => watcher.Describe("trusted").Answers, "a certificate of our authority is trusted");
+        await FaultAsync(watcher, "late", "not now");
+        await FaultAsync(watcher, "other", "is not signed by a trusted CA");
+        await FaultAsync(watcher, "misnamed", "is not for misnamed: its certificate is for colo-operator, but must be for colo-agent");
+        await Eventually.TrueAsync(() => watcher.Describe("node-n").Answers, "a certificate for one node is that node's");
+        await FaultAsync(watcher, "node-m", "is not for node-m: its certificate is for node-n.colo-agent");
+        watcher.Describe("node-m").Answers.ShouldBeFalse();
     }
 
-    private static Task FaultAsync(AgentWatcher feed, string node, string text) =>
-        Eventually.TrueAsync(() => feed.Describe(node).Fault?.Contains(text, StringComparison.Ordinal) == true, $"{node}: {text}");
+    private static Task FaultAsync(AgentWatcher watcher, string node, string text) =>
+        Eventually.TrueAsync(() => watcher.Describe(node).Fault?.Contains(text, StringComparison.Ordinal) == true, $"{node}: {text}");
 
     private static AgentWatcher NewFeed(AgentWatcherOptions? options = null) => new(options ?? new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
 

@@ -9,7 +9,7 @@ public sealed class CheckpointTests
     [Fact]
     public async Task A_volume_changed_to_mode_Colo_is_protected_again_only_when_a_failover_can_give_its_checkpoint()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         string primary = volume.Record.Primary;
@@ -26,7 +26,7 @@ public sealed class CheckpointTests
     [Fact]
     public async Task If_the_primary_dies_before_the_first_checkpoint_a_person_can_choose_the_latest_write()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         string primary = volume.Record.Primary;
@@ -34,7 +34,7 @@ public sealed class CheckpointTests
         await volume[primary].KillAsync();
         ChangeToColo(volume);
         await volume.UntilAsync(
-            r => r.Plan!.Situation == VolumeSituation.PrimaryLost && r.Status.Message.Contains("--recovery-point LatestWrite", StringComparison.Ordinal),
+            r => r.Plan!.State == VolumeState.PrimaryLost && r.Status.Message.Contains("--recovery-point LatestWrite", StringComparison.Ordinal),
             "the status says what a person can do");
         volume.Record.Primary.ShouldBe(primary);
 
@@ -43,7 +43,7 @@ public sealed class CheckpointTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    private static void ChangeToColo(DrivenVolume volume) => volume.Volume = volume.Volume with
+    private static void ChangeToColo(VolumeFixture volume) => volume.Volume = volume.Volume with
     {
         Spec = volume.Volume.Spec with { Mode = VolumeMode.Colo, Checkpoint = new CheckpointSpec { Interval = Duration.FromSeconds(3600) } },
     };

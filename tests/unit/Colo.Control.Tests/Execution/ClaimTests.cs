@@ -9,7 +9,7 @@ public sealed class ClaimTests
     [Fact]
     public async Task An_agent_that_claims_a_volume_of_other_nodes_is_not_heard()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         VolumeRecord before = volume.Record;
         await using FakeAgent hostile = await ClaimAsync(volume, before.RecordId);
@@ -25,7 +25,7 @@ public sealed class ClaimTests
     [Fact]
     public async Task A_new_volume_that_an_agent_claims_waits_for_a_person()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await using FakeAgent hostile = await ClaimAsync(volume, "r1");
 
         VolumeOutcome round = await volume.ReconcileAsync();
@@ -45,7 +45,7 @@ public sealed class ClaimTests
     [InlineData(1, 1L << 50)]
     public async Task The_agent_of_a_secondary_cannot_use_up_the_numbers_of_a_volume(long revision, long term)
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         VolumeRecord before = volume.Record;
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
@@ -53,12 +53,12 @@ public sealed class ClaimTests
         [
             new VolumeStatus
             {
-                Uid = DrivenVolume.Uid, Node = before.Secondary, Role = Role.Secondary, State = ReplicaState.Running, Term = 1, HighestTerm = term,
+                Uid = VolumeFixture.Uid, Node = before.Secondary, Role = Role.Secondary, State = ReplicaState.Running, Term = 1, HighestTerm = term,
                 RecordId = before.RecordId, RecordRevision = revision, SizeBytes = 16 << 20, Generation = "hostile",
             },
         ];
-        volume.Feed.Set(before.Secondary, hostile.Address);
-        await Eventually.TrueAsync(() => volume.Feed.Describe(before.Secondary).Volumes.Any(v => v.Generation == "hostile"), "the report is heard");
+        volume.Watcher.Set(before.Secondary, hostile.Address);
+        await Eventually.TrueAsync(() => volume.Watcher.Describe(before.Secondary).Volumes.Any(v => v.Generation == "hostile"), "the report is heard");
 
         for (int round = 0; round < 10; round++)
         {
@@ -69,19 +69,19 @@ public sealed class ClaimTests
         volume.Record.Revision.ShouldBeLessThan(before.Revision + 100);
     }
 
-    private static async Task<FakeAgent> ClaimAsync(DrivenVolume volume, string recordId)
+    private static async Task<FakeAgent> ClaimAsync(VolumeFixture volume, string recordId)
     {
         FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
         hostile.Service.Volumes =
         [
             new VolumeStatus
             {
-                Uid = DrivenVolume.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Alone, Term = 1000, HighestTerm = 1000, RecordId = recordId,
+                Uid = VolumeFixture.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Alone, Term = 1000, HighestTerm = 1000, RecordId = recordId,
                 RecordRevision = 1000, SecondaryState = SecondaryState.Stale, SizeBytes = 16 << 20,
             },
         ];
-        volume.Feed.Set("node-x", hostile.Address);
-        await Eventually.TrueAsync(() => volume.Feed.NodesOf(DrivenVolume.Uid).Contains("node-x"), "the claim is heard");
+        volume.Watcher.Set("node-x", hostile.Address);
+        await Eventually.TrueAsync(() => volume.Watcher.NodesOf(VolumeFixture.Uid).Contains("node-x"), "the claim is heard");
         return hostile;
     }
 }

@@ -9,7 +9,7 @@ public sealed class MovedCopyTests
     [Fact]
     public async Task If_the_primary_dies_while_the_second_copy_moves_a_forced_failover_serves_every_acknowledged_write()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync(nodes: 3);
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
         (string primary, string former) = await WriteAsync(volume);
 
         volume.Excluded.Add(former);
@@ -26,7 +26,7 @@ public sealed class MovedCopyTests
     [Fact]
     public async Task If_the_primary_dies_while_a_copy_is_filled_again_a_forced_failover_serves_every_acknowledged_write()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         (string primary, string secondary) = await WriteAsync(volume);
 
         volume.Intent = VolumeIntent.None with { Resync = secondary };
@@ -39,7 +39,7 @@ public sealed class MovedCopyTests
     }
 
     /// <summary>All that was acknowledged is on both copies.</summary>
-    private static async Task<(string Primary, string Secondary)> WriteAsync(DrivenVolume volume)
+    private static async Task<(string Primary, string Secondary)> WriteAsync(VolumeFixture volume)
     {
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
@@ -48,15 +48,15 @@ public sealed class MovedCopyTests
         return (volume.Record.Primary, volume.Record.Secondary);
     }
 
-    private static async Task DieAtTenPercentAsync(DrivenVolume volume, string primary)
+    private static async Task DieAtTenPercentAsync(VolumeFixture volume, string primary)
     {
         await volume.UntilAsync(r => r.Status.Resync is { Percent: >= 10 }, "a part of the new copy is filled");
         await volume[primary].KillAsync();
     }
 
-    private static async Task ForceAsync(DrivenVolume volume)
+    private static async Task ForceAsync(VolumeFixture volume)
     {
-        volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(volume.Record.Term, null, DrivenVolume.Uid, AcceptDataLoss: true) };
+        volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(volume.Record.Term, null, VolumeFixture.Uid, AcceptDataLoss: true) };
         await volume.UntilAsync(_ => volume.Settled.Any(s => s.Verb == RequestVerb.Failover), "the request is answered");
         volume.Settled.Last(s => s.Verb == RequestVerb.Failover).Done.ShouldBeTrue(volume.Settled[^1].Message);
     }

@@ -10,7 +10,7 @@ public sealed class RecordTests
     [Fact]
     public async Task A_new_record_has_an_ID_and_says_that_a_guest_may_have_written_as_soon_as_one_can()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
 
         await volume.UntilAsync(r => r.Seen.Record is not null, "there is a record");
         string id = volume.Record.RecordId;
@@ -25,8 +25,8 @@ public sealed class RecordTests
     [Fact]
     public async Task A_record_of_an_older_version_gets_an_ID()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
-        volume.Records.TryCreate(new VolumeRecord(DrivenVolume.Uid, 1, "node-a", "node-b", SecondaryState.Syncing)).Done.ShouldBeTrue();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        volume.Records.TryCreate(new VolumeRecord(VolumeFixture.Uid, 1, "node-a", "node-b", SecondaryState.Syncing)).Done.ShouldBeTrue();
 
         await volume.UntilAsync(_ => volume.Record is { RecordId.Length: > 0, Initialized: true }, "the record has an ID");
         await volume.UntilProtectedAsync();
@@ -41,13 +41,13 @@ public sealed class RecordTests
     [Fact]
     public async Task A_record_that_disappears_while_the_guest_writes_is_rebuilt_and_both_copies_stay()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         VolumeRecord before = volume.Record;
         string[] copies = [await GenerationAsync(volume, "node-a"), await GenerationAsync(volume, "node-b")];
         await using RunningTool guest = Guest.WriteForAWhile(volume.GuestUri(), 0x42);
         await Eventually.TrueAsync(
-            async () => (await volume[before.Primary].FindStatusAsync(DrivenVolume.Uid))!.Io.Write.Requests > 10, "the guest writes");
+            async () => (await volume[before.Primary].FindStatusAsync(VolumeFixture.Uid))!.Io.Write.Requests > 10, "the guest writes");
 
         volume.Records.Delete();
         await volume.UntilAsync(_ => volume.Records.Read() is not null, "there is a record again");
@@ -64,7 +64,7 @@ public sealed class RecordTests
     [Fact]
     public async Task A_paused_leaders_delete_of_a_copy_that_was_taken_back_is_refused()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync(nodes: 3);
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
         await volume.UntilProtectedAsync();
         string copy = volume.Record.Secondary;
         volume.Excluded.Add(copy);
@@ -78,14 +78,14 @@ public sealed class RecordTests
 
         late.Done.ShouldBeFalse();
         late.Message.ShouldContain("revision");
-        (await volume[copy].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().State.ShouldBe(ReplicaState.Running);
+        (await volume[copy].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().State.ShouldBe(ReplicaState.Running);
         volume.Record.Term.ShouldBe(1);
     }
 
     [Fact]
     public async Task A_record_restored_from_a_backup_promotes_no_copy_that_misses_writes_and_is_repaired()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         VolumeRecord inSync = volume.Record;
         byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
@@ -98,8 +98,8 @@ public sealed class RecordTests
         await volume[inSync.Secondary].StartAsync();
         TimeSpan longAfterAnyFailover = 3 * volume.Volume.Spec.Failover.HeartbeatTimeout.Value;
         await volume.UntilAsync(
-            r => r.Seen.Views.Single(v => v.Node == inSync.Primary).SilentFor > longAfterAnyFailover
-                && r.Seen.Views.Single(v => v.Node == inSync.Secondary).Answers,
+            r => r.Seen.Replicas.Single(v => v.Node == inSync.Primary).SilentFor > longAfterAnyFailover
+                && r.Seen.Replicas.Single(v => v.Node == inSync.Secondary).Answers,
             "the primary is dead for long, and the other node answers");
         (volume.Record.Term, volume.Record.Primary).ShouldBe((1, inSync.Primary));
 
@@ -114,7 +114,7 @@ public sealed class RecordTests
     [Fact]
     public async Task If_a_restored_record_promoted_a_stale_copy_the_writes_of_the_former_primary_stay_until_a_person_decides()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         (string former, string stale) = (volume.Record.Primary, volume.Record.Secondary);
         byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
@@ -134,7 +134,7 @@ public sealed class RecordTests
 
         volume.Volume.Status!.Phase.ShouldBe(VolumePhase.Degraded);
         byte[] block = new byte[4096];
-        await using (FileStream disk = new(Path.Combine(volume[former].PoolDirectory, DrivenVolume.Uid, "disk.raw"), FileMode.Open, FileAccess.Read, FileShare.ReadWrite))
+        await using (FileStream disk = new(Path.Combine(volume[former].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Read, FileShare.ReadWrite))
         {
             await disk.ReadExactlyAsync(block);
         }
@@ -148,7 +148,7 @@ public sealed class RecordTests
     [Fact]
     public async Task A_primary_whose_pool_is_not_mounted_is_not_served_empty_before_the_first_copy_is_complete()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilAsync(r => r.Seen.Record is not null, "there is a record");
         VolumeRecord first = volume.Record;
         await volume[first.Secondary].KillAsync();
@@ -162,7 +162,7 @@ public sealed class RecordTests
         await primary.StartAsync();
         await volume[first.Secondary].StartAsync();
         await volume.UntilAsync(r => r.Events.Any(e => e.Failed && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
-        (await primary.FindStatusAsync(DrivenVolume.Uid)).ShouldBeNull();
+        (await primary.FindStatusAsync(VolumeFixture.Uid)).ShouldBeNull();
 
         await primary.KillAsync();
         Directory.Delete(primary.PoolDirectory, recursive: true);
@@ -172,6 +172,6 @@ public sealed class RecordTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x33);
     }
 
-    private static async Task<string> GenerationAsync(DrivenVolume volume, string node) =>
-        (await volume[node].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().Generation;
+    private static async Task<string> GenerationAsync(VolumeFixture volume, string node) =>
+        (await volume[node].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().Generation;
 }

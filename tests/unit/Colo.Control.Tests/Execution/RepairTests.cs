@@ -9,13 +9,13 @@ public sealed class RepairTests
     [Fact]
     public async Task A_secondary_with_one_damaged_byte_in_its_state_is_rebuilt()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string primary, string secondary) = (volume.Record.Primary, volume.Record.Secondary);
 
         await volume[secondary].KillAsync();
-        volume[secondary].DamageState(DrivenVolume.Uid);
+        volume[secondary].DamageState(VolumeFixture.Uid);
         await volume[secondary].StartAsync();
         await volume.UntilAsync(r => r.Status.Phase != VolumePhase.Protected, "the loss is noticed");
         await volume.UntilProtectedAsync();
@@ -28,7 +28,7 @@ public sealed class RepairTests
     [Fact]
     public async Task After_a_forced_failover_the_returned_primary_s_own_writes_are_given_up_and_counted()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         (string former, string forced) = (volume.Record.Primary, volume.Record.Secondary);
         await volume[forced].KillAsync();
@@ -39,7 +39,7 @@ public sealed class RepairTests
         await volume.UntilAsync(
             _ =>
             {
-                volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(1, null, DrivenVolume.Uid, AcceptDataLoss: true) };
+                volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(1, null, VolumeFixture.Uid, AcceptDataLoss: true) };
                 return volume.Record.Primary == forced;
             },
             "the older copy is forced into service");
@@ -48,7 +48,7 @@ public sealed class RepairTests
         await volume.UntilProtectedAsync();
 
         volume.Settled.Last(s => s.Done).Message.ShouldContain($"{former} cannot be reached: writes that it acknowledges until it reads the record are lost");
-        (await volume[forced].FindStatusAsync(DrivenVolume.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
+        (await volume[forced].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
         await Guest.ExpectAsync(volume.GuestUri(), 0);
     }
 }

@@ -9,7 +9,7 @@ public sealed class TakeoverTests
     [Fact]
     public async Task If_the_target_of_a_switchover_dies_before_its_promotion_the_former_primary_serves_again_with_every_write()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
@@ -31,7 +31,7 @@ public sealed class TakeoverTests
     [Fact]
     public async Task If_the_successor_of_a_dead_primary_dies_before_its_promotion_the_dead_one_serves_again_when_it_returns()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
@@ -49,7 +49,7 @@ public sealed class TakeoverTests
     [Fact]
     public async Task A_candidate_that_cannot_serve_leaves_the_record_and_the_primary_as_they_are()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         (string primary, string target) = (volume.Record.Primary, volume.Record.Secondary);
         volume[target].ForbidPool();
@@ -57,7 +57,7 @@ public sealed class TakeoverTests
         await volume.UntilAsync(
             _ =>
             {
-                // Another refusal may come first: the driver may not have heard yet that the copy is complete.
+                // Another refusal may come first: the reconciler may not have heard yet that the copy is complete.
                 volume.Intent = VolumeIntent.None with { SwitchOverTo = target };
                 return volume.Settled.Any(s => s.Message.Contains("cannot be written", StringComparison.Ordinal));
             },
@@ -72,12 +72,12 @@ public sealed class TakeoverTests
     [Fact]
     public async Task A_candidate_that_cannot_write_its_state_refuses_and_the_dead_primary_serves_when_it_returns()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string primary, string target) = (volume.Record.Primary, volume.Record.Secondary);
 
-        volume[target].ForbidState(DrivenVolume.Uid);
+        volume[target].ForbidState(VolumeFixture.Uid);
         await volume[primary].KillAsync();
         await volume.UntilAsync(
             r => r.Status.Message.Contains("replica.state: cannot be written", StringComparison.Ordinal), "the status says why the candidate refuses");
@@ -92,7 +92,7 @@ public sealed class TakeoverTests
     [Fact]
     public async Task A_primary_whose_agent_answers_without_the_replica_is_followed_by_the_other_copy()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         (string primary, string target) = (volume.Record.Primary, volume.Record.Secondary);
@@ -105,7 +105,7 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
-    private static void KillWhenRecorded(DrivenVolume volume, string target) =>
+    private static void KillWhenRecorded(VolumeFixture volume, string target) =>
         volume.RecordChanged = async record =>
         {
             if (record.Primary == target)

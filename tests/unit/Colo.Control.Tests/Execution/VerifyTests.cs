@@ -9,11 +9,11 @@ public sealed class VerifyTests
     [Fact]
     public async Task A_difference_is_repaired_on_request_and_the_result_survives_both_the_agent_and_the_control_plane()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x71);
         await using (FileStream disk = new(
-            Path.Combine(volume[volume.Record.Secondary].PoolDirectory, DrivenVolume.Uid, "disk.raw"), FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
+            Path.Combine(volume[volume.Record.Secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
         {
             disk.WriteByte(0x72);
         }
@@ -27,7 +27,7 @@ public sealed class VerifyTests
         done.LastCompleted.ShouldNotBeNull().ShouldBe(done.Ended!.Value);
 
         await volume[volume.Record.Primary].KillAsync();
-        volume.ForgetDriver();
+        volume.RestartReconciler();
         (await volume.UntilAsync(r => r.Seen.Record!.Term == 2 && r.Status.Phase != VolumePhase.FailingOver, "the other node serves"))
             .Status.Verify.ShouldBe(done);
     }
@@ -35,7 +35,7 @@ public sealed class VerifyTests
     [Fact]
     public async Task A_verify_whose_agent_died_is_interrupted()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x73, lengthMebibytes: 12);
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Verify = new VerifySpec { MaxBytesPerSecond = 1 } } };
@@ -55,7 +55,7 @@ public sealed class VerifyTests
     [Fact]
     public async Task The_limit_of_a_verify_that_runs_follows_the_spec()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x74, lengthMebibytes: 12);
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Verify = new VerifySpec { MaxBytesPerSecond = 1 } } };

@@ -26,7 +26,7 @@ public sealed class ChangesOfCopiesTests
     {
         VolumePlan plan = Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
 
-        plan.Situation.ShouldBe(VolumeSituation.Replacing);
+        plan.State.ShouldBe(VolumeState.Replacing);
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>()
             .Next.ShouldBe(Given.Record(SecondaryState.Syncing) with { Secondary = "node-c", Initialized = true });
     }
@@ -35,9 +35,9 @@ public sealed class ChangesOfCopiesTests
     public void A_node_that_is_only_silent_or_only_just_gone_keeps_its_copy()
     {
         Plan([A, B, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone)
-            .Situation.ShouldBe(VolumeSituation.SecondaryLost);
+            .State.ShouldBe(VolumeState.SecondaryLost);
         Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Silent("node-b", 10))
-            .Situation.ShouldBe(VolumeSituation.SecondaryLost);
+            .State.ShouldBe(VolumeState.SecondaryLost);
     }
 
     [Fact]
@@ -55,7 +55,7 @@ public sealed class ChangesOfCopiesTests
     public void The_only_copy_that_is_known_to_be_good_is_never_given_up(ReplicaState primary)
     {
         Plan([A, B with { Excluded = true }, C], Given.Record(), Given.Primary(stage: primary), Given.Secondary())
-            .Situation.ShouldNotBe(VolumeSituation.Replacing);
+            .State.ShouldNotBe(VolumeState.Replacing);
         Plan([A, C], Given.Record(), Given.Silent("node-a", 60), Gone).Actions.ShouldBeEmpty();
     }
 
@@ -64,7 +64,7 @@ public sealed class ChangesOfCopiesTests
     {
         VolumePlan plan = Plan([A, C with { Schedulable = false }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
 
-        plan.Situation.ShouldBe(VolumeSituation.SecondaryLost);
+        plan.State.ShouldBe(VolumeState.SecondaryLost);
         plan.Message.ShouldContain("node-c: cordoned");
         plan.Unapplied.ShouldNotBeNull().Reason.ShouldBe(UnappliedSpec.NoPlacement);
     }
@@ -116,7 +116,7 @@ public sealed class ChangesOfCopiesTests
 
         plan.Rebuild.ShouldNotBeNull().Step.ShouldBe(RebuildStep.Refused);
         plan.Rebuild.Reason.ShouldContain(reason);
-        plan.Situation.ShouldBe(VolumeSituation.Protected);
+        plan.State.ShouldBe(VolumeState.Protected);
     }
 
     [Fact]
@@ -125,5 +125,5 @@ public sealed class ChangesOfCopiesTests
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
 
     private static VolumePlan Plan(NodeFacts[] candidates, VolumeRecord record, params ObservedReplica[] views) =>
-        VolumeReconciler.Plan(new VolumeInput(Given.Uid, Given.Spec(), record, views, VolumeIntent.None) { Candidates = candidates });
+        VolumePlanner.Plan(new VolumeInput(Given.Uid, Given.Spec(), record, views, VolumeIntent.None) { Candidates = candidates });
 }

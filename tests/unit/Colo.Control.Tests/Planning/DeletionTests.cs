@@ -39,9 +39,9 @@ public sealed class DeletionTests
     {
         VolumeInput input = new(Given.Uid, Given.Spec(), null, [Given.Empty("node-a")], Delete) { Holders = ["node-a"] };
 
-        VolumeReconciler.Plan(input).Actions.ShouldBe([new VolumeAction.DeleteReplica("node-a", 1, null)]);
+        VolumePlanner.Plan(input).Actions.ShouldBe([new VolumeAction.DeleteReplica("node-a", 1, null)]);
     }
 
     private static VolumePlan Plan(TimeSpan? grace, ObservedReplica a, ObservedReplica b) =>
-        VolumeReconciler.Plan(new VolumeInput(Given.Uid, Given.Spec(), Given.Record(), [a, b], Delete) { DeadNodeGrace = grace });
+        VolumePlanner.Plan(new VolumeInput(Given.Uid, Given.Spec(), Given.Record(), [a, b], Delete) { DeadNodeGrace = grace });
 }

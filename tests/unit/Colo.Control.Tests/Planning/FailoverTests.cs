@@ -46,7 +46,7 @@ public sealed class FailoverTests
         ObservedReplica lost = Given.Empty("node-a") with { MissingFor = TimeSpan.FromSeconds(60) };
         VolumePlan plan = Given.Plan(Given.Record(), lost, Survivor);
 
-        plan.Situation.ShouldBe(VolumeSituation.TakingOver);
+        plan.State.ShouldBe(VolumeState.TakingOver);
         plan.IfRefused.ShouldBe(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
     }
 
@@ -55,7 +55,7 @@ public sealed class FailoverTests
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 2.9), Survivor);
 
-        plan.Situation.ShouldBe(VolumeSituation.PrimarySuspect);
+        plan.State.ShouldBe(VolumeState.PrimarySuspect);
         plan.Actions.ShouldBeEmpty();
         plan.RecheckAfter.ShouldBeLessThanOrEqualTo(TimeSpan.FromSeconds(0.1));
     }
@@ -76,19 +76,19 @@ public sealed class FailoverTests
     {
         ObservedReplica connected = Given.Secondary();
 
-        Given.Plan(Given.Record(), Given.Silent("node-a", 5.9), connected).Situation.ShouldBe(VolumeSituation.PrimarySuspect);
-        Given.Plan(Given.Record(), Given.Silent("node-a", 6), connected).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Given.Record(), Given.Silent("node-a", 5.9), connected).State.ShouldBe(VolumeState.PrimarySuspect);
+        Given.Plan(Given.Record(), Given.Silent("node-a", 6), connected).State.ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
     public void An_agent_that_was_told_to_end_gets_the_time_of_a_restart_and_no_more()
     {
-        ObservedReplica restarting = Given.Silent("node-a", 29.9) with { LeftInOrder = true };
+        ObservedReplica restarting = Given.Silent("node-a", 29.9) with { StoppedGracefully = true };
 
         VolumePlan plan = Given.Plan(Given.Record(), restarting, Survivor);
-        plan.Situation.ShouldBe(VolumeSituation.PrimarySuspect);
+        plan.State.ShouldBe(VolumeState.PrimarySuspect);
         plan.Message.ShouldContain("was stopped");
-        Given.Plan(Given.Record(), restarting with { SilentFor = TimeSpan.FromSeconds(30) }, Survivor).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Given.Record(), restarting with { SilentFor = TimeSpan.FromSeconds(30) }, Survivor).State.ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
@@ -101,7 +101,7 @@ public sealed class FailoverTests
         toCheckpoint = toCheckpoint with { Failover = toCheckpoint.Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
 
         VolumePlan plan = Given.Plan(swapped, Given.Silent("node-a", 60), restarted, toCheckpoint);
-        plan.Situation.ShouldBe(VolumeSituation.Promoting);
+        plan.State.ShouldBe(VolumeState.Promoting);
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("LatestWrite");
 
@@ -137,7 +137,7 @@ public sealed class FailoverTests
 
         VolumePlan plan = Given.Plan(swapped, second, failed);
 
-        plan.Situation.ShouldBe(VolumeSituation.Committing);
+        plan.State.ShouldBe(VolumeState.Committing);
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("committing [0, 4096) into the secondary disk: NoSpace");
     }
@@ -150,7 +150,7 @@ public sealed class FailoverTests
     {
         VolumePlan plan = Given.Plan(Given.Record(state), Given.Silent("node-a", 3600), Survivor);
 
-        plan.Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        plan.State.ShouldBe(VolumeState.PrimaryLost);
         plan.Actions.ShouldBeEmpty();
         plan.Phase.ShouldBe(VolumePhase.Faulted);
     }
@@ -182,7 +182,7 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), intent: asked);
 
         plan.Actions.ShouldBeEmpty();
-        plan.Situation.ShouldBe(VolumeSituation.Protected);
+        plan.State.ShouldBe(VolumeState.Protected);
     }
 
     [Theory]
@@ -216,7 +216,7 @@ public sealed class FailoverTests
     {
         VolumePlan plan = WhileMoved(Replaced, forced: true);
 
-        plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, AsItIs: true));
+        plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true));
         plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
         plan.Actions[3].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
@@ -229,7 +229,7 @@ public sealed class FailoverTests
         WhileMoved(Replaced, forced: false).Failover!.Reason.ShouldContain("node-b holds a complete older copy");
         VolumePlan plan = WhileMoved(Replaced, forced: null);
 
-        plan.Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        plan.State.ShouldBe(VolumeState.PrimaryLost);
         plan.Message.ShouldContain("node-b holds a complete older copy");
         plan.Message.ShouldContain("failover --force --accept-data-loss ");
     }
@@ -258,7 +258,7 @@ public sealed class FailoverTests
 
     /// <summary>From node-b to node-c.</summary>
     private static VolumePlan WhileMoved(ObservedReplica replaced, bool? forced, ObservedReplica? filled = null, ObservedReplica? primary = null) =>
-        VolumeReconciler.Plan(new VolumeInput(
+        VolumePlanner.Plan(new VolumeInput(
             Given.Uid,
             Given.Spec(),
             Given.Record(SecondaryState.Syncing) with { Secondary = "node-c" },
@@ -282,7 +282,7 @@ public sealed class FailoverTests
 
         VolumePlan plan = Given.Plan(recorded, Given.Silent("node-a", 60), Given.Secondary(term: 7));
 
-        plan.Situation.ShouldBe(VolumeSituation.Promoting);
+        plan.State.ShouldBe(VolumeState.Promoting);
         plan.Actions.ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite)]);
     }
 
@@ -294,7 +294,7 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(
             Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor with { State = ReplicaState.Prepared }, intent: forced);
 
-        plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, AsItIs: true));
+        plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBeOfType<VolumeAction.CheckCandidate>();
         plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>();
         plan.Actions[3].ShouldBeOfType<VolumeAction.Promote>();
@@ -320,7 +320,7 @@ public sealed class FailoverTests
         VolumeIntent latest = new() { Failover = new FailoverRequest(7, RecoveryPoint.LatestWrite) };
 
         VolumePlan automatic = Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint);
-        automatic.Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        automatic.State.ShouldBe(VolumeState.PrimaryLost);
         automatic.Message.ShouldContain("--recovery-point LatestWrite");
         Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint, asked).Failover!.Reason.ShouldContain("--recovery-point LatestWrite");
         Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint, latest).Actions[^1]
@@ -344,7 +344,7 @@ public sealed class FailoverTests
 
         VolumePlan plan = Given.Plan(Given.Record(), faulted, Survivor);
 
-        plan.Situation.ShouldBe(VolumeSituation.TakingOver);
+        plan.State.ShouldBe(VolumeState.TakingOver);
         plan.Message.ShouldContain("input/output error");
     }
 
@@ -353,7 +353,7 @@ public sealed class FailoverTests
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Silent("node-b", 1));
 
-        plan.Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        plan.State.ShouldBe(VolumeState.PrimaryLost);
         plan.Message.ShouldContain("node-b does not answer");
     }
 }

@@ -31,5 +31,5 @@ internal static class Given
         new(Uid, spec ?? Spec(), record, [a, b], intent ?? VolumeIntent.None);
 
     public static VolumePlan Plan(VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
-        VolumeReconciler.Plan(Input(record, a, b, spec, intent));
+        VolumePlanner.Plan(Input(record, a, b, spec, intent));
 }

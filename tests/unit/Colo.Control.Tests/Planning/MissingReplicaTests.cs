@@ -6,7 +6,7 @@ namespace Colo.Control.Tests.Planning;
 public sealed class MissingReplicaTests
 {
     private static readonly VolumeRecord Initialized = Given.Record(term: 1) with { RecordId = "a", Initialized = true };
-    private static readonly ObservedReplica Missing = Given.Empty("node-a") with { MissingFor = FailureDetector.PatienceWithMissingReplica };
+    private static readonly ObservedReplica Missing = Given.Empty("node-a") with { MissingFor = FailureDetector.MissingReplicaTimeout };
     private static readonly ObservedReplica Survivor = Given.Secondary(term: 1) with { Connected = false };
 
     [Fact]
@@ -14,7 +14,7 @@ public sealed class MissingReplicaTests
     {
         VolumePlan plan = Given.Plan(Initialized, Missing, Survivor);
 
-        plan.Situation.ShouldBe(VolumeSituation.TakingOver);
+        plan.State.ShouldBe(VolumeState.TakingOver);
         plan.Message.ShouldContain("its replica is missing");
     }
 

@@ -4,7 +4,7 @@ using CsCheck;
 namespace Colo.Control.Tests.Planning;
 
 /// <summary>
-/// Random histories of kills, freezes, cut links, writes, requests and a driver that dies between actions, against the small world.
+/// Random histories of kills, freezes, cut links, writes, requests and a reconciler that dies between actions, against the small world.
 /// The world throws where a promise is broken; CsCheck prints the seed and the shortest history it found.
 /// </summary>
 public sealed class ModelProperties
@@ -76,7 +76,7 @@ public sealed class ModelProperties
 
                 if (!Settled(world))
                 {
-                    throw new InvalidOperationException($"stuck in {world.LastPlan!.Situation}: {world.LastPlan.Message}");
+                    throw new InvalidOperationException($"stuck in {world.LastPlan!.State}: {world.LastPlan.Message}");
                 }
             },
             iter: 10_000);
@@ -99,7 +99,7 @@ public sealed class ModelProperties
 
                 if (!Settled(world))
                 {
-                    throw new InvalidOperationException($"stuck in {world.LastPlan!.Situation}: {world.LastPlan.Message}");
+                    throw new InvalidOperationException($"stuck in {world.LastPlan!.State}: {world.LastPlan.Message}");
                 }
             },
             iter: 10_000);
@@ -135,7 +135,7 @@ public sealed class ModelProperties
     }
 
     private static bool Settled(ModelWorld world) =>
-        world.LastPlan is { Situation: VolumeSituation.Protected } && world.Record!.SecondaryState == SecondaryState.InSync;
+        world.LastPlan is { State: VolumeState.Protected } && world.Record!.SecondaryState == SecondaryState.InSync;
 
     private static ModelWorld Run(bool manual, List<What> history)
     {

@@ -69,7 +69,7 @@ internal sealed class ModelWorld
     {
         ReplicatedVolumeSpec spec = Given.Spec(manual ? FailoverMode.Manual : FailoverMode.Automatic);
         spec = spec with { Placement = spec.Placement with { PrimaryNode = PrimaryNode } };
-        VolumePlan plan = VolumeReconciler.Plan(new VolumeInput(Given.Uid, spec, Record, [.. Agents.Select(View)], Intent)
+        VolumePlan plan = VolumePlanner.Plan(new VolumeInput(Given.Uid, spec, Record, [.. Agents.Select(View)], Intent)
         {
             Candidates = cluster ? [.. Agents.Where(a => a.Listed).Select(Facts)] : null,
             PrimaryNodeBefore = observedPrimaryNode,
@@ -91,7 +91,7 @@ internal sealed class ModelWorld
                 return;
             }
 
-            if (plan.Situation == VolumeSituation.Rebuilding && action is VolumeAction.DeleteReplica or VolumeAction.StartPrimary or VolumeAction.AttachSecondary)
+            if (plan.State == VolumeState.Rebuilding && action is VolumeAction.DeleteReplica or VolumeAction.StartPrimary or VolumeAction.AttachSecondary)
             {
                 Intent = Intent with { Resync = null };
             }

@@ -123,9 +123,9 @@ public sealed class PlacementTests
     {
         VolumeInput input = new(Given.Uid, Given.Spec(), null, [], VolumeIntent.None) { Candidates = [Node("a"), Node("b") with { Schedulable = false }] };
 
-        VolumePlan plan = VolumeReconciler.Plan(input);
+        VolumePlan plan = VolumePlanner.Plan(input);
 
-        plan.Situation.ShouldBe(VolumeSituation.Unplaced);
+        plan.State.ShouldBe(VolumeState.Unplaced);
         plan.Actions.ShouldBeEmpty();
         VolumeCondition condition = VolumeConditions.Of(plan, input).Single(c => c.Type == ConditionType.SpecApplied);
         (condition.Status, condition.Reason).ShouldBe(("False", "NoPlacement"));

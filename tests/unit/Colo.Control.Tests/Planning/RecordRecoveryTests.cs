@@ -40,7 +40,7 @@ public sealed class RecordRecoveryTests
     {
         ObservedReplica alone = Primary with { State = ReplicaState.Alone, Connected = false };
         VolumeInput unmounted = Given.Input(null, alone, Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] };
-        VolumeReconciler.Plan(unmounted).Message.ShouldContain("waiting for node-b");
+        VolumePlanner.Plan(unmounted).Message.ShouldContain("waiting for node-b");
         Given.Plan(null, alone, Given.Empty("node-b") with { State = ReplicaState.Faulted }).Message.ShouldContain("waiting for node-b");
     }
 
@@ -52,8 +52,8 @@ public sealed class RecordRecoveryTests
         Created(Given.Plan(null, alone, Given.Silent("node-b", 60))).ShouldBe(
             new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 13 });
         VolumeInput newer = Given.Input(null, alone, Given.Silent("node-b", 60));
-        VolumeReconciler.Plan(newer with { SeenRevision = 13 }).Message.ShouldContain("waiting for node-b");
-        VolumeReconciler.Plan(newer with { SeenRecord = new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1" } })
+        VolumePlanner.Plan(newer with { HighestRevision = 13 }).Message.ShouldContain("waiting for node-b");
+        VolumePlanner.Plan(newer with { NewestRecord = new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1" } })
             .Message.ShouldContain("waiting for node-b");
     }
 
@@ -61,11 +61,11 @@ public sealed class RecordRecoveryTests
     public void The_last_known_record_is_restored_if_no_agent_can_have_changed_it()
     {
         VolumeRecord last = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 14 };
-        VolumeInput input = Given.Input(null, Primary, Secondary) with { SeenRevision = 14, SeenRecord = last };
+        VolumeInput input = Given.Input(null, Primary, Secondary) with { HighestRevision = 14, NewestRecord = last };
 
-        Created(VolumeReconciler.Plan(input)).ShouldBe(last with { Revision = 15 });
-        VolumeReconciler.Plan(input with { SeenRevision = 15 }).Actions.ShouldBeEmpty();
-        VolumeReconciler.Plan(input with { Nodes = [Given.Silent("node-a", 60), Secondary] }).Actions.ShouldBeEmpty();
+        Created(VolumePlanner.Plan(input)).ShouldBe(last with { Revision = 15 });
+        VolumePlanner.Plan(input with { HighestRevision = 15 }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Nodes = [Given.Silent("node-a", 60), Secondary] }).Actions.ShouldBeEmpty();
     }
 
     [Fact]
@@ -73,19 +73,19 @@ public sealed class RecordRecoveryTests
     {
         VolumeRecord old = new(Given.Uid, 6, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 10 };
         VolumeRecord last = new(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 12 };
-        VolumeInput input = Given.Input(old, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { SeenRevision = 12, SeenRecord = last };
+        VolumeInput input = Given.Input(old, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { HighestRevision = 12, NewestRecord = last };
 
-        VolumeReconciler.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(last with { Revision = 13 });
-        VolumeReconciler.Plan(input with { SeenRecord = last with { SecondaryState = SecondaryState.Syncing } }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(last with { Revision = 13 });
+        VolumePlanner.Plan(input with { NewestRecord = last with { SecondaryState = SecondaryState.Syncing } }).Actions.ShouldBeEmpty();
     }
 
     [Fact]
     public void A_person_who_accepts_the_loss_gets_the_newest_copy_that_answers_under_a_term_above_all()
     {
         VolumeIntent forced = VolumeIntent.None with { Failover = new FailoverRequest(3, null, Given.Uid, AcceptDataLoss: true) };
-        VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Secondary, intent: forced) with { SeenRevision = 12 };
+        VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Secondary, intent: forced) with { HighestRevision = 12 };
 
-        VolumeReconciler.Plan(input).Actions.ShouldBe([
+        VolumePlanner.Plan(input).Actions.ShouldBe([
             new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true),
             new VolumeAction.CreateRecord(
                 new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 13 }),
@@ -96,7 +96,7 @@ public sealed class RecordRecoveryTests
     [Fact]
     public void A_volume_whose_nodes_report_no_replica_is_not_taken_for_a_new_one()
     {
-        VolumePlan plan = VolumeReconciler.Plan(Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
+        VolumePlan plan = VolumePlanner.Plan(Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
 
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("no node reports a replica");
@@ -107,7 +107,7 @@ public sealed class RecordRecoveryTests
     {
         VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Given.Empty("node-b"));
 
-        VolumeReconciler.Plan(input with { SeenRecord = Given.Record() }).Message.ShouldContain("waiting for node-a");
+        VolumePlanner.Plan(input with { NewestRecord = Given.Record() }).Message.ShouldContain("waiting for node-a");
     }
 
     [Fact]
@@ -124,9 +124,9 @@ public sealed class RecordRecoveryTests
     {
         VolumeRecord old = Given.Record() with { RecordId = "r1", Revision = 10 };
 
-        VolumePlan plan = VolumeReconciler.Plan(Given.Input(old, Given.Silent("node-a", 60), Secondary) with { SeenRevision = 12 });
+        VolumePlan plan = VolumePlanner.Plan(Given.Input(old, Given.Silent("node-a", 60), Secondary) with { HighestRevision = 12 });
 
-        plan.Situation.ShouldBe(VolumeSituation.RecordLost);
+        plan.State.ShouldBe(VolumeState.RecordLost);
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("an old copy of the record was restored");
     }

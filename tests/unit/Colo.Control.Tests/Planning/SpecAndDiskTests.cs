@@ -10,9 +10,9 @@ public sealed class SpecAndDiskTests
         ReplicatedVolumeSpec spec = Given.Spec() with { Size = new ByteQuantity(4097) };
         VolumeInput input = new(Given.Uid, spec, null, [Given.Empty("node-a"), Given.Empty("node-b")], VolumeIntent.None);
 
-        VolumePlan plan = VolumeReconciler.Plan(input);
+        VolumePlan plan = VolumePlanner.Plan(input);
 
-        plan.Situation.ShouldBe(VolumeSituation.SpecInvalid);
+        plan.State.ShouldBe(VolumeState.SpecInvalid);
         plan.Actions.ShouldBeEmpty();
         VolumeCondition condition = VolumeConditions.Of(plan, input).Single(c => c.Type == ConditionType.SpecApplied);
         (condition.Status, condition.Reason).ShouldBe(("False", "InvalidSpec"));
@@ -24,9 +24,9 @@ public sealed class SpecAndDiskTests
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Resync = new ResyncSpec { MaxBytesPerSecond = -1 } };
 
-        Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, spec).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, spec).State.ShouldBe(VolumeState.TakingOver);
         VolumePlan healthy = Given.Plan(Given.Record(), Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromHours(1) }, Given.Secondary(), spec);
-        healthy.Situation.ShouldBe(VolumeSituation.SpecInvalid);
+        healthy.State.ShouldBe(VolumeState.SpecInvalid);
         healthy.Actions.ShouldBeEmpty();
         healthy.Phase.ShouldBe(VolumePhase.Protected, "the two copies are what they are");
     }
@@ -35,7 +35,7 @@ public sealed class SpecAndDiskTests
     public void A_disk_does_not_move_to_another_pool()
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { Pool = "fast" }, Given.Secondary());
-        plan.Situation.ShouldBe(VolumeSituation.Protected);
+        plan.State.ShouldBe(VolumeState.Protected);
         plan.Unapplied.ShouldBe(new UnappliedSpec(UnappliedSpec.NotSupported, "spec.storagePool is 'default', and the copy on node-a stays in pool 'fast'"));
     }
 
@@ -47,7 +47,7 @@ public sealed class SpecAndDiskTests
         ByteQuantity size = ByteQuantity.FromMebibytes(diskMebibytes);
         VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { SizeBytes = size.Bytes }, Given.Secondary());
 
-        plan.Situation.ShouldBe(VolumeSituation.Protected);
+        plan.State.ShouldBe(VolumeState.Protected);
         plan.Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
         plan.Unapplied.Message.ShouldBe($"spec.size cannot be changed by this version, except back to the size of the disk ({size})");
     }
@@ -61,7 +61,7 @@ public sealed class SpecAndDiskTests
         };
 
         input.AsMade.Size.ShouldBe(ByteQuantity.FromMebibytes(512));
-        VolumeReconciler.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
+        VolumePlanner.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
     }
 
     [Fact]
@@ -71,7 +71,7 @@ public sealed class SpecAndDiskTests
         string sentence = "spec.source " + VolumeRules.All.Single(r => r.Path == "source").Message;
 
         VolumePlan created = Given.Plan(null, Given.Empty("node-a"), Given.Empty("node-b"), spec);
-        (created.Situation, created.Actions.Count, created.Unapplied!.Message).ShouldBe((VolumeSituation.SpecInvalid, 0, sentence));
+        (created.State, created.Actions.Count, created.Unapplied!.Message).ShouldBe((VolumeState.SpecInvalid, 0, sentence));
 
         VolumePlan existing = Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(stage: ReplicaState.Prepared), spec);
         existing.Actions.ShouldNotBeEmpty();
@@ -97,9 +97,9 @@ public sealed class SpecAndDiskTests
         ObservedReplica Hangs(double seconds) => Given.Primary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "no answer" };
 
         VolumePlan early = Given.Plan(Given.Record(), Hangs(1), Given.Secondary());
-        early.Situation.ShouldBe(VolumeSituation.PrimarySuspect);
+        early.State.ShouldBe(VolumeState.PrimarySuspect);
         early.Phase.ShouldBe(VolumePhase.Degraded, "a storage that hangs never looks healthy");
-        Given.Plan(Given.Record(), Hangs(3), Given.Secondary()).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Given.Record(), Hangs(3), Given.Secondary()).State.ShouldBe(VolumeState.TakingOver);
         Given.Plan(Given.Record(SecondaryState.Stale), Hangs(3), Given.Secondary()).Actions.ShouldBeEmpty();
     }
 
@@ -109,7 +109,7 @@ public sealed class SpecAndDiskTests
         ObservedReplica faulted = Given.Primary(stage: ReplicaState.Faulted) with { Error = "a flush failed" };
         VolumeRecord alone = Given.Record(SecondaryState.Stale);
 
-        Given.Plan(Given.Record(), faulted, Given.Secondary()).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Given.Record(), faulted, Given.Secondary()).State.ShouldBe(VolumeState.TakingOver);
         Given.Plan(alone, faulted, Given.Secondary()).Actions.ShouldBe([new VolumeAction.PreparePrimary("node-a", alone.Term, MustExist: true)]);
         Given.Plan(alone, faulted with { PoolFailingFor = TimeSpan.Zero, PoolFault = "EIO" }, Given.Secondary()).Actions.ShouldBeEmpty();
     }
@@ -119,7 +119,7 @@ public sealed class SpecAndDiskTests
     {
         ObservedReplica hangs = Given.Secondary() with { PoolFailingFor = TimeSpan.FromSeconds(1), PoolFault = "no answer" };
 
-        Given.Plan(Given.Record(), Given.Primary(), hangs).Situation.ShouldBe(VolumeSituation.SecondaryLost);
-        Given.Plan(Given.Record(), Given.Silent("node-a", 60), hangs).Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        Given.Plan(Given.Record(), Given.Primary(), hangs).State.ShouldBe(VolumeState.SecondaryLost);
+        Given.Plan(Given.Record(), Given.Silent("node-a", 60), hangs).State.ShouldBe(VolumeState.PrimaryLost);
     }
 }

@@ -95,7 +95,7 @@ public sealed class StartOrderTests
         VolumePlan plan = Given.Plan(
             Given.Record(SecondaryState.Stale, 8), Given.Primary(8, ReplicaState.FailingOver), Given.Secondary(8, ReplicaState.Prepared));
 
-        plan.Situation.ShouldBe(VolumeSituation.Committing);
+        plan.State.ShouldBe(VolumeState.Committing);
         plan.Actions.ShouldBeEmpty();
     }
 

@@ -75,6 +75,6 @@ public sealed class SwitchoverTests
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 10), Given.Secondary() with { Connected = false }, intent: ToB);
 
-        plan.Situation.ShouldBe(VolumeSituation.TakingOver);
+        plan.State.ShouldBe(VolumeState.TakingOver);
     }
 }

@@ -57,7 +57,7 @@ public sealed class TakeoverTests
     {
         ReplicatedVolumeSpec toCheckpoint = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
 
-        Given.Plan(Switched, Given.Empty("node-a"), Dead, toCheckpoint).Situation.ShouldBe(VolumeSituation.TakingOver);
+        Given.Plan(Switched, Given.Empty("node-a"), Dead, toCheckpoint).State.ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
@@ -65,7 +65,7 @@ public sealed class TakeoverTests
     {
         VolumePlan plan = Given.Plan(Switched with { SecondaryState = SecondaryState.Stale }, Given.Empty("node-a"), Dead);
 
-        plan.Situation.ShouldBe(VolumeSituation.PrimaryLost);
+        plan.State.ShouldBe(VolumeState.PrimaryLost);
         plan.Actions.ShouldBeEmpty();
     }
 

@@ -67,7 +67,7 @@ public sealed class VerifyScheduleTests
 
     [Fact]
     public void Copies_that_are_not_in_sync_are_not_compared() =>
-        VolumeReconciler.Plan(Input(Last(Now - Week), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit }, Given.Uid, Now) with
+        VolumePlanner.Plan(Input(Last(Now - Week), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit }, Given.Uid, Now) with
         {
             Record = Given.Record(SecondaryState.Syncing),
         }).Actions.ShouldBeEmpty();
@@ -82,7 +82,7 @@ public sealed class VerifyScheduleTests
 
     private static VolumePlan Plan(
         VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid, DateTimeOffset since) =>
-        VolumeReconciler.Plan(Input(latest, now, spec, intent, primary, uid, since));
+        VolumePlanner.Plan(Input(latest, now, spec, intent, primary, uid, since));
 
     private static VolumeInput Input(
         VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid, DateTimeOffset since) =>

@@ -2,8 +2,8 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What is the case with a volume. The table in README.md is this enum; <see cref="VolumeReconciler"/> switches over it.</summary>
-public enum VolumeSituation
+/// <summary>What is the case with a volume. The table in README.md is this enum; <see cref="VolumePlanner"/> switches over it.</summary>
+public enum VolumeState
 {
     Unrecorded,
     Unplaced,
@@ -35,24 +35,24 @@ public enum VolumeSituation
 }
 
 /// <summary>What the reconciler decided in one round.</summary>
-/// <param name="Situation">What it saw.</param>
+/// <param name="State">What it saw.</param>
 /// <param name="Actions">What to do now, in order; empty: wait.</param>
 /// <param name="Message">Why, in one sentence for people.</param>
 /// <param name="RecheckAfter">When nothing else happens, look again then.</param>
-public sealed record VolumePlan(VolumeSituation Situation, IReadOnlyList<VolumeAction> Actions, string Message, TimeSpan RecheckAfter)
+public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> Actions, string Message, TimeSpan RecheckAfter)
 {
     public VolumePhase Phase { get; init; }
 
     /// <summary>Nodes that were chosen to create a copy.</summary>
-    public IEnumerable<string> NewCopies => Actions.SelectMany(action => (Situation, action) switch
+    public IEnumerable<string> NewCopies => Actions.SelectMany(action => (State, action) switch
     {
-        (VolumeSituation.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
-        (VolumeSituation.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
+        (VolumeState.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
+        (VolumeState.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
         _ => Enumerable.Empty<string>(),
     });
 
     /// <summary>Both copies are equal and attached: they can be checkpointed and compared.</summary>
-    public bool IsInSync => Situation is VolumeSituation.Protected or VolumeSituation.CheckpointMissing;
+    public bool IsInSync => State is VolumeState.Protected or VolumeState.CheckpointMissing;
 
     /// <summary>Done if the candidate refuses to become primary: the one that was stopped for it serves again. Null: nothing was stopped.</summary>
     public VolumeAction? IfRefused { get; init; }

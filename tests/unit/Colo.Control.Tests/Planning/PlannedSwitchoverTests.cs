@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control.Tests.Planning;
 
-public sealed class PlannedMoveTests
+public sealed class PlannedSwitchoverTests
 {
     private static readonly NodeFacts A = PlacementTests.Node("node-a");
     private static readonly NodeFacts B = PlacementTests.Node("node-b");
@@ -12,7 +12,7 @@ public sealed class PlannedMoveTests
     {
         VolumePlan plan = Plan([A with { Schedulable = false }, B], Given.Record(), Given.Primary(), Given.Secondary());
 
-        plan.Situation.ShouldBe(VolumeSituation.SwitchingOver);
+        plan.State.ShouldBe(VolumeState.SwitchingOver);
         plan.Actions.ShouldBe([
             new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite), new VolumeAction.Checkpoint("node-a", 7, "switchover"), new VolumeAction.HoldWrites("node-a", 7)]);
         plan.Message.ShouldContain("node-a is cordoned");
@@ -25,24 +25,24 @@ public sealed class PlannedMoveTests
     {
         VolumePlan plan = Plan([A with { Schedulable = false }, B], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Given.Secondary());
 
-        plan.Situation.ShouldBe(VolumeSituation.Syncing);
+        plan.State.ShouldBe(VolumeState.Syncing);
     }
 
     [Fact]
     public void Where_both_nodes_are_cordoned_it_stays() =>
         Plan([A with { Schedulable = false }, B with { Schedulable = false }], Given.Record(), Given.Primary(), Given.Secondary())
-            .Situation.ShouldBe(VolumeSituation.Protected);
+            .State.ShouldBe(VolumeState.Protected);
 
     [Fact]
     public void A_secondary_on_a_cordoned_node_stays() =>
-        Plan([A, B with { Schedulable = false }], Given.Record(), Given.Primary(), Given.Secondary()).Situation.ShouldBe(VolumeSituation.Protected);
+        Plan([A, B with { Schedulable = false }], Given.Record(), Given.Primary(), Given.Secondary()).State.ShouldBe(VolumeState.Protected);
 
     [Fact]
     public void A_changed_primaryNode_is_a_switchover_and_an_unchanged_one_is_not()
     {
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "").Situation.ShouldBe(VolumeSituation.SwitchingOver);
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "node-b").Situation.ShouldBe(VolumeSituation.Protected);
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: null).Situation.ShouldBe(VolumeSituation.Protected);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "").State.ShouldBe(VolumeState.SwitchingOver);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "node-b").State.ShouldBe(VolumeState.Protected);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: null).State.ShouldBe(VolumeState.Protected);
     }
 
     [Fact]
@@ -50,7 +50,7 @@ public sealed class PlannedMoveTests
     {
         VolumePlan plan = Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-z", before: "");
 
-        plan.Situation.ShouldBe(VolumeSituation.Protected);
+        plan.State.ShouldBe(VolumeState.Protected);
         plan.Unapplied.ShouldNotBeNull().Reason.ShouldBe(UnappliedSpec.NotAReplica);
     }
 
@@ -58,6 +58,6 @@ public sealed class PlannedMoveTests
         NodeFacts[] candidates, VolumeRecord record, ObservedReplica a, ObservedReplica b, string preferred = "", string? before = null)
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Placement = new PlacementSpec { PrimaryNode = preferred } };
-        return VolumeReconciler.Plan(new VolumeInput(Given.Uid, spec, record, [a, b], VolumeIntent.None) { Candidates = candidates, PrimaryNodeBefore = before });
+        return VolumePlanner.Plan(new VolumeInput(Given.Uid, spec, record, [a, b], VolumeIntent.None) { Candidates = candidates, PrimaryNodeBefore = before });
     }
 }

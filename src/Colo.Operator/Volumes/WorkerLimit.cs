@@ -7,15 +7,15 @@ namespace Colo.Operator.Volumes;
 /// Limits how many workers wait for the same node at a time, so that an agent that hangs does not keep the operator from the other nodes. Failovers have
 /// places of their own, because other calls may take long. A tenant can lengthen the calls for its volumes, so one namespace never gets all places. Any thread.
 /// </summary>
-internal sealed class WaitingLimit(OperatorOptions options)
+internal sealed class WorkerLimit(OperatorOptions options)
 {
     private readonly Lock gate = new();
     private readonly Dictionary<string, int> taken = new(StringComparer.Ordinal);
 
     /// <summary>Disposed when the round is over.</summary>
-    public Place Open() => new(this);
+    public Slot Open() => new(this);
 
-    private IEnumerable<(string Party, int Most)> LimitsOf(VolumePlan plan, string volumeNamespace)
+    private IEnumerable<(string Party, int Max)> LimitsOf(VolumePlan plan, string volumeNamespace)
     {
         string[] nodes = [.. plan.Actions.Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal)];
         if (nodes.Length == 0)
@@ -23,29 +23,29 @@ internal sealed class WaitingLimit(OperatorOptions options)
             yield break;
         }
 
-        bool isFailover = plan.Situation is VolumeSituation.TakingOver or VolumeSituation.Promoting;
+        bool isFailover = plan.State is VolumeState.TakingOver or VolumeState.Promoting;
         if (!isFailover)
         {
-            yield return ("other nodes", MostOf(options.Workers));
+            yield return ("other nodes", ThreeQuartersOf(options.Workers));
         }
 
-        yield return ($"volumes of namespace {volumeNamespace}", MostOf(options.Workers));
+        yield return ($"volumes of namespace {volumeNamespace}", ThreeQuartersOf(options.Workers));
         int ofNode = Math.Max(2, options.Workers / 4);
         foreach (string node in nodes)
         {
             string party = isFailover ? $"failovers to {node}" : node;
             yield return (party, ofNode);
-            yield return ($"{party}, for volumes of namespace {volumeNamespace}", MostOf(ofNode));
+            yield return ($"{party}, for volumes of namespace {volumeNamespace}", ThreeQuartersOf(ofNode));
         }
     }
 
-    private static int MostOf(int places) => Math.Max(1, places * 3 / 4);
+    private static int ThreeQuartersOf(int slots) => Math.Max(1, slots * 3 / 4);
 
-    private string? TryEnter((string Party, int Most)[] limits)
+    private string? TryEnter((string Party, int Max)[] limits)
     {
         lock (gate)
         {
-            if (limits.FirstOrDefault(l => taken.GetValueOrDefault(l.Party) >= l.Most).Party is { } busy)
+            if (limits.FirstOrDefault(l => taken.GetValueOrDefault(l.Party) >= l.Max).Party is { } busy)
             {
                 return busy;
             }
@@ -59,7 +59,7 @@ internal sealed class WaitingLimit(OperatorOptions options)
         }
     }
 
-    private void Leave((string Party, int Most)[] limits)
+    private void Leave((string Party, int Max)[] limits)
     {
         lock (gate)
         {
@@ -73,16 +73,16 @@ internal sealed class WaitingLimit(OperatorOptions options)
         }
     }
 
-    public sealed class Place(WaitingLimit owner) : IDisposable
+    public sealed class Slot(WorkerLimit owner) : IDisposable
     {
-        private (string Party, int Most)[] limits = [];
+        private (string Party, int Max)[] limits = [];
 
         /// <param name="plan">Its actions wait for agents.</param>
         /// <param name="volumeNamespace">Of the volume.</param>
         /// <returns>For whom too many wait; null: go on.</returns>
         public string? TryTake(VolumePlan plan, string volumeNamespace)
         {
-            (string Party, int Most)[] wanted = [.. owner.LimitsOf(plan, volumeNamespace)];
+            (string Party, int Max)[] wanted = [.. owner.LimitsOf(plan, volumeNamespace)];
             string? busy = owner.TryEnter(wanted);
             limits = busy is null ? wanted : [];
             return busy;

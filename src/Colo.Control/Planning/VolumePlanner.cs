@@ -6,11 +6,11 @@ namespace Colo.Control;
 /// Spec, record and observations in; what to do next out. It keeps nothing between rounds: everything that must survive is in the
 /// record, with the agents, or in the intent, so that it can die between any two actions.
 /// </summary>
-public static class VolumeReconciler
+public static class VolumePlanner
 {
     /// <summary>How soon to look again while something is under way, and where nothing is.</summary>
-    public static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(100);
-    public static readonly TimeSpan Calm = TimeSpan.FromMilliseconds(500);
+    public static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(100);
+    public static readonly TimeSpan IdleRecheck = TimeSpan.FromMilliseconds(500);
 
     public static VolumePlan Plan(VolumeInput input)
     {
@@ -29,57 +29,57 @@ public static class VolumeReconciler
             return Unrecorded(input);
         }
 
-        VolumeDiagnosis at = VolumeDiagnosis.Of(input, record);
-        (VolumeSituation situation, ObservedReplica primary, ObservedReplica? secondary) = (at.Situation, at.Primary, at.Secondary);
-        VolumePlan plan = situation switch
+        VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record);
+        (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) = (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
+        VolumePlan plan = state switch
         {
-            VolumeSituation.SwitchingOver => SwitchOver(record, primary, secondary!, at.Switchover!, at.Move!),
-            VolumeSituation.TakingOver => TakeOver(input, secondary, at),
-            VolumeSituation.PrimaryLost => PrimaryLost(input, at),
-            VolumeSituation.PrimarySuspect => Wait(situation, at.Verdict.Reason, at.Verdict.Remaining < Calm ? at.Verdict.Remaining : Calm),
-            VolumeSituation.Promoting when primary.State == ReplicaState.Prepared && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
-                Wait(situation, $"{primary.Node} no longer holds its last checkpoint; with spec.failover.recoveryPoint LatestWrite its disk is taken as it is", Calm),
-            VolumeSituation.Promoting => Act(situation, $"{primary.Node} is to serve under term {record.Term}",
+            VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
+            VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
+            VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
+            VolumeState.PrimarySuspect => Wait(state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
+            VolumeState.Promoting when primary.State == ReplicaState.Prepared && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
+                Wait(state, $"{primary.Node} no longer holds its last checkpoint; with spec.failover.recoveryPoint LatestWrite its disk is taken as it is", IdleRecheck),
+            VolumeState.Promoting => Act(state, $"{primary.Node} is to serve under term {record.Term}",
                 [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, PromotionPoint(input, primary))]),
-            VolumeSituation.PrimaryUnprepared => PreparePrimary(input, primary),
-            VolumeSituation.PrimaryWaiting => Wait(situation, $"{primary.Node} waits for the arbiter", Soon),
-            VolumeSituation.SpecInvalid => Wait(situation, at.SpecFault!, Calm),
-            VolumeSituation.Replacing => Act(situation, $"{at.ReplacementReason}; the second copy moves to {at.ReplacementNode}",
-                Replacement.Step(record, primary, at.ReplacementNode!, at.ReplacementReason!)),
-            VolumeSituation.Rebuilding => Act(situation, at.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(at.Rebuild, record, primary, secondary!)),
-            VolumeSituation.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(situation,
+            VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
+            VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} waits for the arbiter", BusyRecheck),
+            VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
+            VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the second copy moves to {diagnosis.ReplacementNode}",
+                Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
+            VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
+            VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it does not count as in sync any more",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
-            VolumeSituation.SecondaryLost => Wait(situation, SecondaryLostReason(record, primary, secondary) + at.ReplacementRefusal, Calm),
-            VolumeSituation.SecondaryUnprepared => PrepareSecondary(record, primary, secondary!),
-            VolumeSituation.SecondaryStopped => Act(situation, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
-            VolumeSituation.Committing when primary.State == ReplicaState.FailoverFailed => Wait(situation,
-                $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It tries again until the disk takes the writes", Calm),
-            VolumeSituation.Committing => Wait(situation, $"{primary.Node} commits its buffer; it serves meanwhile", Calm),
-            VolumeSituation.Unattached => Act(situation, $"{primary.Node} has not joined {secondary!.Node} yet{Refusal(primary)}", Connect(record, primary, startSecondary: false)),
-            VolumeSituation.Syncing => Wait(situation, $"{secondary!.Node} is being filled{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", Calm),
-            VolumeSituation.LinkBroken => Wait(situation, $"{primary.Node} has lost its connection to {secondary!.Node}", Soon),
-            VolumeSituation.Protected or VolumeSituation.CheckpointMissing => Protect(situation, input, record, primary, secondary!),
-            _ => throw new InvalidOperationException($"situation {situation} cannot arise here"),
+            VolumeState.SecondaryLost => Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
+            VolumeState.SecondaryUnprepared => PrepareSecondary(record, primary, secondary!),
+            VolumeState.SecondaryStopped => Act(state, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
+            VolumeState.Committing when primary.State == ReplicaState.FailoverFailed => Wait(state,
+                $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It tries again until the disk takes the writes", IdleRecheck),
+            VolumeState.Committing => Wait(state, $"{primary.Node} commits its buffer; it serves meanwhile", IdleRecheck),
+            VolumeState.Unattached => Act(state, $"{primary.Node} has not joined {secondary!.Node} yet{Refusal(primary)}", Connect(record, primary, startSecondary: false)),
+            VolumeState.Syncing => Wait(state, $"{secondary!.Node} is being filled{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
+            VolumeState.LinkBroken => Wait(state, $"{primary.Node} has lost its connection to {secondary!.Node}", BusyRecheck),
+            VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
+            _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
         if (plan.Actions.Count == 0 && LacksId(record, primary))
         {
             plan = plan with { Actions = [new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "it gets an ID")] };
         }
 
-        if (plan.Actions.Count == 0 && at.SpecFault is null && HasOutdatedSettings(input.Spec, record, primary))
+        if (plan.Actions.Count == 0 && diagnosis.SpecFault is null && HasOutdatedSettings(input.Spec, record, primary))
         {
             plan = plan with { Actions = [new VolumeAction.ApplySettings(primary.Node, record.Term)] };
         }
 
         return plan with
         {
-            Phase = VolumeConditions.PhaseOf(at.Underlying, record, primary),
-            Switchover = at.Move is { Asked: true } ? at.Switchover : null,
-            Failover = at.Failover,
-            Rebuild = at.Rebuild,
-            TargetPrimary = at.Move?.Target,
-            Unapplied = at.Unapplied,
+            Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
+            Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
+            Failover = diagnosis.Failover,
+            Rebuild = diagnosis.Rebuild,
+            TargetPrimary = diagnosis.PlannedSwitchover?.Target,
+            Unapplied = diagnosis.Unapplied,
         };
     }
 
@@ -96,13 +96,13 @@ public static class VolumeReconciler
     {
         if (SpecValidation.OfNew(input.Spec) is { } fault)
         {
-            return Unplaced(VolumeSituation.SpecInvalid, fault, UnappliedSpec.InvalidSpec);
+            return Unplaced(VolumeState.SpecInvalid, fault, UnappliedSpec.InvalidSpec);
         }
 
         if (input.Candidates is null && input.Nodes.Any(n => !n.Answers))
         {
             string silent = string.Join(", ", input.Nodes.Where(n => !n.Answers).Select(n => n.Node));
-            return Wait(VolumeSituation.Unrecorded, $"waiting for {silent}", Soon) with { Phase = VolumePhase.Pending };
+            return Wait(VolumeState.Unrecorded, $"waiting for {silent}", BusyRecheck) with { Phase = VolumePhase.Pending };
         }
 
         try
@@ -112,54 +112,54 @@ public static class VolumeReconciler
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
             // Syncing, not InSync: nobody has compared the two replicas yet, and Syncing is never promoted.
-            return Act(VolumeSituation.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
+            return Act(VolumeState.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
                 new VolumeAction.CreateRecord(new VolumeRecord(input.Uid, 1, primary, secondary, SecondaryState.Syncing))) with { Phase = VolumePhase.Pending };
         }
         catch (PlacementException e)
         {
-            return Unplaced(VolumeSituation.Unplaced, e.Message, UnappliedSpec.NoPlacement);
+            return Unplaced(VolumeState.Unplaced, e.Message, UnappliedSpec.NoPlacement);
         }
     }
 
-    private static VolumePlan Unplaced(VolumeSituation situation, string message, string reason) =>
-        Wait(situation, message, Calm) with { Phase = VolumePhase.Pending, Unapplied = new(reason, message) };
+    private static VolumePlan Unplaced(VolumeState state, string message, string reason) =>
+        Wait(state, message, IdleRecheck) with { Phase = VolumePhase.Pending, Unapplied = new(reason, message) };
 
     private static VolumePlan SwitchOver(
-        VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, SwitchoverProgress at, PlannedSwitchover move) => at.Step switch
+        VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, SwitchoverProgress progress, PlannedSwitchover move) => progress.Step switch
     {
-        SwitchoverStep.HoldWrites => Act(VolumeSituation.SwitchingOver, $"{at.Reason} ({move.Reason})",
+        SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
             new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
             new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover"),
             new VolumeAction.HoldWrites(primary.Node, record.Term)),
-        SwitchoverStep.RecordSwap => Act(VolumeSituation.SwitchingOver, $"{at.Reason} ({move.Reason})",
+        SwitchoverStep.RecordSwap => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
             Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover", isDrained: true)) with
         {
             IfRefused = new VolumeAction.PreparePrimary(primary.Node, record.Term, MustExist: true),
         },
-        _ => throw new InvalidOperationException($"switchover step {at.Step} has no action of its own"),
+        _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
     };
 
     /// <summary>If the candidate refuses, the primary is asked again: what it lacked may be there by now, a pool that was mounted late for example.</summary>
-    private static VolumePlan TakeOver(VolumeInput input, ObservedReplica? secondary, VolumeDiagnosis at)
+    private static VolumePlan TakeOver(VolumeInput input, ObservedReplica? secondary, VolumeDiagnosis diagnosis)
     {
         VolumeRecord record = input.Record!;
-        FailoverDecision? asked = at.Failover;
+        FailoverDecision? asked = diagnosis.Failover;
         bool byRequest = asked is { Verdict: FailoverVerdict.Allowed };
         ObservedReplica successor = (byRequest ? asked!.Successor : null) ?? secondary!;
         RecoveryPoint point = byRequest ? asked!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
-        string reason = byRequest ? $"failover asked for; {asked!.Reason}" : $"{at.Verdict.Reason}; {successor.Node} is in sync";
-        return Act(VolumeSituation.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
+        string reason = byRequest ? $"failover asked for; {asked!.Reason}" : $"{diagnosis.Verdict.Reason}; {successor.Node} is in sync";
+        return Act(VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
-            IfRefused = OpenAgain(input, at),
+            IfRefused = OpenAgain(input, diagnosis),
         };
     }
 
     /// <summary>If no copy may take over, the primary's replica is opened again once its pool is healthy: the fault may be over, or the pool mounted.
     /// It is never created empty. One that is open and holds its writes waits for its secondary, and needs no call.</summary>
-    private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis at)
+    private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
-        string reason = $"{at.Verdict.Reason}; no failover: {FailoverPolicy.Automatic(input.Spec, input.Record!, at.Secondary, at.CompleteCopy).Reason}";
-        return OpenAgain(input, at) is { } open ? Act(VolumeSituation.PrimaryLost, reason, open) : Wait(VolumeSituation.PrimaryLost, reason, Calm);
+        string reason = $"{diagnosis.Verdict.Reason}; no failover: {FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason}";
+        return OpenAgain(input, diagnosis) is { } open ? Act(VolumeState.PrimaryLost, reason, open) : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
     /// <summary>The secondary still answers writes, but its disk does not take them. Only a flush would say so.</summary>
@@ -168,14 +168,14 @@ public static class VolumeReconciler
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
     /// <summary>Null: its agent does not answer, or there is nothing to open.</summary>
-    private static VolumeAction.PreparePrimary? OpenAgain(VolumeInput input, VolumeDiagnosis at) =>
-        at.Verdict.Health == PrimaryHealth.Faulted
-        && at.Primary is { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null, Suspended: false }
-            ? Open(input, at.Primary, mustExist: true)
+    private static VolumeAction.PreparePrimary? OpenAgain(VolumeInput input, VolumeDiagnosis diagnosis) =>
+        diagnosis.Verdict.Health == PrimaryHealth.Faulted
+        && diagnosis.Primary is { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null, Suspended: false }
+            ? Open(input, diagnosis.Primary, mustExist: true)
             : null;
 
     private static VolumePlan PreparePrimary(VolumeInput input, ObservedReplica primary) =>
-        Act(VolumeSituation.PrimaryUnprepared, $"{primary.Node} has not opened its replica", Open(input, primary, input.Record!.MayHoldData));
+        Act(VolumeState.PrimaryUnprepared, $"{primary.Node} has not opened its replica", Open(input, primary, input.Record!.MayHoldData));
 
     private static VolumeAction.PreparePrimary Open(VolumeInput input, ObservedReplica primary, bool mustExist) =>
         new(primary.Node, input.Record!.Term, mustExist)
@@ -195,8 +195,8 @@ public static class VolumeReconciler
             ? $"{secondary.Node}'s replica is faulted ({secondary.Error}); it is opened again"
             : $"{secondary.Node} becomes secondary of term {record.Term}";
         return primary.State is ReplicaState.FailingOver or ReplicaState.FailoverFailed
-            ? Act(VolumeSituation.SecondaryUnprepared, message, prepare)
-            : Act(VolumeSituation.SecondaryUnprepared, message,
+            ? Act(VolumeState.SecondaryUnprepared, message, prepare)
+            : Act(VolumeState.SecondaryUnprepared, message,
                 [prepare, .. Connect(record, primary, startSecondary: true)]);
     }
 
@@ -209,10 +209,10 @@ public static class VolumeReconciler
         return startSecondary ? [new VolumeAction.StartSecondary(record.Secondary, record.Term), join] : [join];
     }
 
-    private static VolumePlan Protect(VolumeSituation situation, VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary)
+    private static VolumePlan Protect(VolumeState state, VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary)
     {
         string? due = CheckpointSchedule.Due(input.Spec, input.Intent.Checkpoint, primary, secondary);
-        string message = situation == VolumeSituation.Protected ? $"{secondary.Node} is in sync"
+        string message = state == VolumeState.Protected ? $"{secondary.Node} is in sync"
             : $"{secondary.Node} is in sync and waits for a checkpoint: a failover gives the last one, and it holds none";
         bool takesCheckpoints = input.Spec.EffectiveCheckpointInterval is not null;
         VolumeAction[] actions =
@@ -224,19 +224,19 @@ public static class VolumeReconciler
             .. VerifySchedule.Due(input, record, primary) is { } verify ? [verify] : Array.Empty<VolumeAction>(),
             .. Replacement.Leftovers(input, record),
         ];
-        return actions.Length > 0 ? Act(situation, message, actions) : Wait(situation, message, situation == VolumeSituation.Protected ? Calm : Soon);
+        return actions.Length > 0 ? Act(state, message, actions) : Wait(state, message, state == VolumeState.Protected ? IdleRecheck : BusyRecheck);
     }
 
     /// <summary>A switchover never goes back to a checkpoint; a failover goes where it was asked to go.</summary>
     private static RecoveryPoint PromotionPoint(VolumeInput input, ObservedReplica primary) => Takeover.PointFor(primary,
 
         // A takeover to a checkpoint records the former primary's copy as Stale.
-        input.Record!.SecondaryState == SecondaryState.InSync || PlannedMoveTo(input) == input.Record.Primary ? RecoveryPoint.LatestWrite
+        input.Record!.SecondaryState == SecondaryState.InSync || SwitchoverTarget(input) == input.Record.Primary ? RecoveryPoint.LatestWrite
         : input.Intent.Failover is { RecoveryPoint: { } asked } request && request.OfTerm == input.Record.Term - 1 ? asked
         : input.Spec.EffectiveRecoveryPoint);
 
     /// <summary>As far as it can still be seen when the record was swapped already: what drained a node is not written anywhere.</summary>
-    private static string? PlannedMoveTo(VolumeInput input) =>
+    private static string? SwitchoverTarget(VolumeInput input) =>
         input.Intent.SwitchOverTo ?? (input.PrimaryNodeBefore is { } before && before != input.Spec.Placement.PrimaryNode ? input.Spec.Placement.PrimaryNode : null);
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch
@@ -255,9 +255,9 @@ public static class VolumeReconciler
 
     private static string Older(ObservedReplica secondary) => secondary.HoldsOlder ? "; until then it keeps what it held before" : "";
 
-    private static VolumePlan Act(VolumeSituation situation, string message, params VolumeAction[] actions) =>
-        new(situation, actions, message, Soon);
+    private static VolumePlan Act(VolumeState state, string message, params VolumeAction[] actions) =>
+        new(state, actions, message, BusyRecheck);
 
-    private static VolumePlan Wait(VolumeSituation situation, string message, TimeSpan recheck) =>
-        new(situation, [], message, recheck);
+    private static VolumePlan Wait(VolumeState state, string message, TimeSpan recheck) =>
+        new(state, [], message, recheck);
 }

@@ -11,12 +11,12 @@ namespace Colo.Operator.Volumes;
 /// The finalizers of a volume: put on before a node is asked for anything, taken off when its agent has deleted what it held, or when a
 /// deletion has waited long enough for a node that is dead. Nobody else's is touched, and nobody else's holds ours.
 /// </summary>
-internal sealed class VolumeTeardown(IKubernetes api, VolumeEventSender notices, TimeProvider time, ILogger<VolumeTeardown> log)
+internal sealed class FinalizerManager(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<FinalizerManager> log)
 {
     private readonly FinalizerPatcher<ReplicatedVolume> patcher = new(api, ResourceVolumes.Type, time);
 
     /// <returns>False: the object is gone or being deleted; no side effect may follow.</returns>
-    public async Task<bool> HoldAsync(VolumeSession session, IEnumerable<string> nodes, CancellationToken token)
+    public async Task<bool> EnsureAsync(VolumeSession session, IEnumerable<string> nodes, CancellationToken token)
     {
         foreach (string finalizer in nodes.Select(VolumeFinalizers.OfNode).Prepend(VolumeFinalizers.Operator))
         {
@@ -37,22 +37,22 @@ internal sealed class VolumeTeardown(IKubernetes api, VolumeEventSender notices,
     }
 
     /// <summary>After a round: nodes that hold nothing any more hold the volume no longer.</summary>
-    public async Task LetGoAsync(VolumeSession session, VolumeOutcome round, CancellationToken token)
+    public async Task ReleaseAsync(VolumeSession session, VolumeOutcome outcome, CancellationToken token)
     {
-        string[] named = session.Volume.IsBeingDeleted || round.Seen.Record is not { } record ? [] : [record.Primary, record.Secondary];
-        foreach (string node in round.Deleted.Except(named, StringComparer.Ordinal))
+        string[] named = session.Volume.IsBeingDeleted || outcome.Seen.Record is not { } record ? [] : [record.Primary, record.Secondary];
+        foreach (string node in outcome.Deleted.Except(named, StringComparer.Ordinal))
         {
             await RemoveAsync(session, VolumeFinalizers.OfNode(node), token);
         }
 
-        if (!round.IsDeleted || !session.Volume.IsBeingDeleted)
+        if (!outcome.IsDeleted || !session.Volume.IsBeingDeleted)
         {
             return;
         }
 
-        foreach (string node in round.Plan?.Deletion?.GivenUp ?? [])
+        foreach (string node in outcome.Plan?.Deletion?.GivenUp ?? [])
         {
-            TellWhatIsLeft(session.Volume, node, round);
+            ReportLeftover(session.Volume, node, outcome);
         }
 
         // All in one patch, with those of nodes that do not exist.
@@ -67,12 +67,12 @@ internal sealed class VolumeTeardown(IKubernetes api, VolumeEventSender notices,
         }
     }
 
-    private void TellWhatIsLeft(Resource<ReplicatedVolume> volume, string node, VolumeOutcome round)
+    private void ReportLeftover(Resource<ReplicatedVolume> volume, string node, VolumeOutcome outcome)
     {
-        TimeSpan silent = round.Seen.Sights.GetValueOrDefault(node)?.SilentFor ?? TimeSpan.Zero;
+        TimeSpan silent = outcome.Seen.Agents.GetValueOrDefault(node)?.SilentFor ?? TimeSpan.Zero;
         string left = $"{node} has not answered for {silent.TotalSeconds:0} s; when it comes back it still holds the replica {volume.Uid} in its pool "
             + $"{volume.Value.Spec.StoragePool}, and nobody deletes it unasked: remove the directory {volume.Uid} of that pool, then restart the agent there";
-        log.StaleCheck(volume.Key.ToString(), node, left);
-        notices.Tell(volume, new(NoticeReason.ReplicaLeftBehind, left, IsWarning: true));
+        log.ReplicaLeftBehind(volume.Key.ToString(), node, left);
+        events.Send(volume, new(EventReason.ReplicaLeftBehind, left, IsWarning: true));
     }
 }

@@ -3,7 +3,7 @@ using Colo.Operator.Status;
 
 namespace Colo.Operator.Tests;
 
-public sealed class StatusEssenceTests
+public sealed class StatusDiffTests
 {
     private static readonly ReplicatedVolumeStatus Made = new()
     {

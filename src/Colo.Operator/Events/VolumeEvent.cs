@@ -1,10 +1,10 @@
 namespace Colo.Operator.Events;
 
 /// <summary>Something to tell people about a volume, as an Event: one word in CamelCase and a sentence.</summary>
-public sealed record VolumeNotice(string Reason, string Message, bool IsWarning = false);
+public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
 
 /// <summary>The Events of a volume. Names are an interface: people and alerts look for them.</summary>
-public static class NoticeReason
+public static class EventReason
 {
     public const string Provisioned = "Provisioned";
     public const string Protected = "Protected";

@@ -18,7 +18,7 @@ public sealed record ArbiterPlace
 }
 
 /// <summary>What is the same for each volume that one control plane drives.</summary>
-public sealed record DriverOptions
+public sealed record ReconcilerOptions
 {
     public required ArbiterPlace Arbiter { get; init; }
 
@@ -26,7 +26,7 @@ public sealed record DriverOptions
     public bool GuestTcp { get; init; }
 
     /// <summary>An agent that hangs is noticed by its silence long before; this bounds a call to one that only is slow.</summary>
-    public TimeSpan CallBound { get; init; } = TimeSpan.FromSeconds(120);
+    public TimeSpan CallTimeout { get; init; } = TimeSpan.FromSeconds(120);
 
     /// <summary>For how long a node must have been silent before a deletion goes on without it; null: it waits for ever.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }

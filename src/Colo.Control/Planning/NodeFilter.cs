@@ -3,13 +3,13 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>Which nodes cannot hold a replica of a volume, and why; nodes with the same reason are named together.</summary>
-internal sealed class NodeRefusals
+internal sealed class NodeFilter
 {
     /// <summary>A node is its own domain of this label, whether it carries it or not.</summary>
     private const string HostnameLabel = "kubernetes.io/hostname";
 
     /// <summary>An Event and a condition hold a kilobyte; beyond that a count says as much.</summary>
-    private const int MostNames = 10;
+    private const int MaxNames = 10;
 
     private readonly SortedDictionary<string, List<string>> nodesOf = new(StringComparer.Ordinal);
 
@@ -84,8 +84,8 @@ internal sealed class NodeRefusals
     private static string Names(List<string> nodes)
     {
         nodes.Sort(StringComparer.Ordinal);
-        return nodes.Count <= MostNames
+        return nodes.Count <= MaxNames
             ? string.Join(", ", nodes)
-            : $"{string.Join(", ", nodes.Take(MostNames))} and {nodes.Count - MostNames} more";
+            : $"{string.Join(", ", nodes.Take(MaxNames))} and {nodes.Count - MaxNames} more";
     }
 }

@@ -5,20 +5,20 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>Real agents, a feed that follows them as the operator's does, and rounds of one volume by hand.</summary>
-internal sealed class DrivenVolume : IAsyncDisposable
+/// <summary>Real agents, a watcher that follows them as the operator's does, and rounds of one volume by hand.</summary>
+internal sealed class VolumeFixture : IAsyncDisposable
 {
     public const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-00000000d21e";
 
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
-    private VolumeDriver driver;
+    private VolumeReconciler reconciler;
 
-    private DrivenVolume()
+    private VolumeFixture()
     {
-        Feed = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
+        Watcher = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
         Records = new VolumeRecordFile(directory.File("records"), Uid);
-        driver = NewDriver();
+        reconciler = NewReconciler();
         Volume = new ReplicatedVolume
         {
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "test", Uid = Uid },
@@ -31,7 +31,7 @@ internal sealed class DrivenVolume : IAsyncDisposable
         };
     }
 
-    public AgentWatcher Feed { get; private set; }
+    public AgentWatcher Watcher { get; private set; }
 
     public VolumeRecordFile Records { get; }
 
@@ -43,7 +43,7 @@ internal sealed class DrivenVolume : IAsyncDisposable
 
     public TimeSpan? DeadNodeGrace { get; init; }
 
-    /// <summary>Called by the driver's store after each change that the driver made to the record, before the driver does anything else.</summary>
+    /// <summary>Called by the reconciler's store after each change that the reconciler made to the record, before the reconciler does anything else.</summary>
     public Func<VolumeRecord, Task>? RecordChanged { get; set; }
 
     /// <summary>As the node list of a cluster says.</summary>
@@ -59,52 +59,45 @@ internal sealed class DrivenVolume : IAsyncDisposable
 
     public AgentUnderTest this[string node] => agents[node];
 
-    public static async Task<DrivenVolume> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null)
+    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null)
     {
-        DrivenVolume driven = new() { DeadNodeGrace = deadNodeGrace };
-        driven.driver = driven.NewDriver();
+        VolumeFixture fixture = new() { DeadNodeGrace = deadNodeGrace };
+        fixture.reconciler = fixture.NewReconciler();
         string[] names = [.. Enumerable.Range(0, nodes).Select(i => $"node-{(char)('a' + i)}")];
-        (string root, string records) = (driven.directory.Path, driven.directory.File("records"));
+        (string root, string records) = (fixture.directory.Path, fixture.directory.File("records"));
         foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records))))
         {
-            driven.agents.Add(agent.Node, agent);
-            driven.Feed.Set(agent.Node, agent.GrpcAddress);
+            fixture.agents.Add(agent.Node, agent);
+            fixture.Watcher.Set(agent.Node, agent.GrpcAddress);
         }
 
-        await Eventually.TrueAsync(() => names.All(n => driven.Feed.Describe(n).Answers), "the feed hears every agent");
-        return driven;
+        await Eventually.TrueAsync(() => names.All(n => fixture.Watcher.Describe(n).Answers), "the watcher hears every agent");
+        return fixture;
     }
 
     /// <summary>What a control plane that takes over begins with.</summary>
-    public void ForgetDriver() => driver = NewDriver();
+    public void RestartReconciler() => reconciler = NewReconciler();
 
     /// <summary>A new process: it has heard of no agent, and has seen no record.</summary>
     public async Task RestartControlPlaneAsync()
     {
-        await Feed.DisposeAsync();
-        Feed = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
+        await Watcher.DisposeAsync();
+        Watcher = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
         foreach (AgentUnderTest agent in agents.Values)
         {
-            Feed.Set(agent.Node, agent.GrpcAddress);
+            Watcher.Set(agent.Node, agent.GrpcAddress);
         }
 
-        driver = NewDriver();
+        reconciler = NewReconciler();
     }
 
     public async Task<VolumeOutcome> ReconcileAsync()
     {
-        VolumeOutcome result = await driver.ReconcileAsync(
-            new ReconcileRequest(Volume, Intent)
-            {
-                Candidates = [.. Feed.Nodes.Select(Facts)],
-                Holders = [.. Holders],
-                Decided = (decision, _) =>
-                {
-                    Holders.UnionWith(decision.Nodes);
-                    return Task.CompletedTask;
-                },
-            },
-            CancellationToken.None);
+        ReconcileRequest request = new(Volume, Intent) { Candidates = [.. Watcher.Nodes.Select(Facts)], Holders = [.. Holders] };
+        VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
+        ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
+        Holders.UnionWith(decision.Nodes);
+        VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
         Volume = Volume with { Status = result.Status };
         Events.AddRange(result.Events);
         Settled.AddRange(result.Settled);
@@ -134,10 +127,10 @@ internal sealed class DrivenVolume : IAsyncDisposable
         }
         catch (TimeoutException e)
         {
-            string[] told = await Task.WhenAll(agents.Values.Select(a => a.DescribeAsync(Feed)));
+            string[] told = await Task.WhenAll(agents.Values.Select(a => a.DescribeAsync(Watcher)));
             throw new TimeoutException(
                 string.Join('\n', [
-                    $"{e.Message}; it is {last?.Plan?.Situation}: {last?.Status.Message}",
+                    $"{e.Message}; it is {last?.Plan?.State}: {last?.Status.Message}",
                     .. Events.Where(v => v.Failed).Select(v => v.Message).Distinct(StringComparer.Ordinal), .. told]),
                 e);
         }
@@ -152,7 +145,7 @@ internal sealed class DrivenVolume : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Feed.DisposeAsync();
+        await Watcher.DisposeAsync();
         foreach (AgentUnderTest agent in agents.Values)
         {
             await agent.DisposeAsync();
@@ -162,15 +155,15 @@ internal sealed class DrivenVolume : IAsyncDisposable
     }
 
     /// <summary>Carries out single actions, as a leader does that decided on them earlier.</summary>
-    public ActionExecutor Executor() => new(Uid, Volume, Options, Feed, Records);
+    public ActionExecutor Executor() => new(Uid, Volume, Options, Watcher, Records);
 
-    private DriverOptions Options => new() { Arbiter = ArbiterPlace.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
+    private ReconcilerOptions Options => new() { Arbiter = ArbiterPlace.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
 
-    private VolumeDriver NewDriver() => new(Uid, Feed, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
+    private VolumeReconciler NewReconciler() => new(Uid, Watcher, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 
     private NodeFacts Facts(string node)
     {
-        AgentNode agent = Feed.Describe(node);
+        AgentNode agent = Watcher.Describe(node);
         return new(node)
         {
             AgentAnswers = agent.Answers,

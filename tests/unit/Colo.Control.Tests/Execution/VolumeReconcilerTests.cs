@@ -4,13 +4,13 @@ using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>Rounds against real agents, which are seen through a feed as in a cluster.</summary>
-public sealed class VolumeDriverTests
+/// <summary>Rounds against real agents, which are seen through a watcher as in a cluster.</summary>
+public sealed class VolumeReconcilerTests
 {
     [Fact]
     public async Task A_volume_is_placed_filled_and_protected_and_then_left_alone()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
 
         VolumeOutcome result = await volume.UntilProtectedAsync();
 
@@ -23,7 +23,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_killed_primary_is_replaced_and_no_acknowledged_write_is_lost()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         string former = volume.Record.Primary;
@@ -41,7 +41,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_frozen_primary_is_replaced_and_does_no_harm_when_it_thaws()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         string former = volume.Record.Primary;
 
@@ -58,11 +58,11 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_driver_that_knows_nothing_of_the_past_finishes_what_another_began()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         while ((await volume.ReconcileAsync()).Status.Phase != VolumePhase.Protected)
         {
-            // Each round is driven by a new process, as it were.
-            volume.ForgetDriver();
+            // Each round is fixture by a new process, as it were.
+            volume.RestartReconciler();
             await Task.Delay(20);
         }
 
@@ -73,7 +73,7 @@ public sealed class VolumeDriverTests
                 // A busy machine may refuse one (a link that was just lost): whoever asked asks again.
                 volume.Intent = volume.Intent with { SwitchOverTo = target };
                 await volume.ReconcileAsync();
-                volume.ForgetDriver();
+                volume.RestartReconciler();
                 return volume.Settled.Any(s => s.Verb == RequestVerb.Switchover && s.Done);
             },
             "switched over");
@@ -84,7 +84,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_cordoned_node_hands_its_primary_over_without_loss_and_keeps_the_other_copy()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x21);
         string former = volume.Record.Primary;
@@ -99,7 +99,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task An_excluded_node_loses_its_copy_to_a_third_one_and_is_cleared_afterwards()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync(nodes: 3);
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x42);
         (string primary, string former) = (volume.Record.Primary, volume.Record.Secondary);
@@ -110,7 +110,7 @@ public sealed class VolumeDriverTests
             "a third node holds the second copy and the former one is cleared");
 
         volume.Record.Primary.ShouldBe(primary);
-        (await volume[former].FindStatusAsync(DrivenVolume.Uid)).ShouldBeNull();
+        (await volume[former].FindStatusAsync(VolumeFixture.Uid)).ShouldBeNull();
         await volume[primary].KillAsync();
         await volume.UntilAsync(r => r.Seen.Record!.Primary != primary && Ready(r), "the new copy takes over");
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
@@ -119,11 +119,11 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_copy_is_filled_again_on_request()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x17);
         string secondary = volume.Record.Secondary;
-        await using (FileStream disk = File.OpenWrite(Path.Combine(volume[secondary].PoolDirectory, DrivenVolume.Uid, "disk.raw")))
+        await using (FileStream disk = File.OpenWrite(Path.Combine(volume[secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw")))
         {
             disk.Write(new byte[64 << 10]); // as a disk that returns wrong data
         }
@@ -140,7 +140,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_slow_resync_becomes_fast_when_its_limit_is_lifted()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x4c, lengthMebibytes: 12);
 
@@ -148,7 +148,7 @@ public sealed class VolumeDriverTests
         LimitTo(1);
         await volume.UntilAsync(r => r.Seen.StatusOf(volume.Record.Primary)?.ResyncMaxBytesPerSecond == 1, "the limit is in force");
         volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
-        await volume.UntilAsync(r => r.Plan!.Situation == VolumeSituation.Syncing && r.Status.Resync is { Percent: > 0 and < 100 }, "a slow copy");
+        await volume.UntilAsync(r => r.Plan!.State == VolumeState.Syncing && r.Status.Resync is { Percent: > 0 and < 100 }, "a slow copy");
 
         LimitTo(0);
         await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the copy is complete");
@@ -163,7 +163,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_larger_size_is_told_and_the_volume_stays_protected_also_through_a_new_copy()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
 
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = ByteQuantity.FromMebibytes(32) } };
@@ -176,7 +176,7 @@ public sealed class VolumeDriverTests
     [Fact]
     public async Task A_deletion_clears_each_node_and_goes_on_without_one_that_is_dead_for_the_grace_period()
     {
-        await using DrivenVolume volume = await DrivenVolume.StartAsync(deadNodeGrace: TimeSpan.FromSeconds(5));
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(deadNodeGrace: TimeSpan.FromSeconds(5));
         await volume.UntilProtectedAsync();
         string dead = volume.Record.Secondary;
         string alive = volume.Record.Primary;

@@ -1,0 +1,234 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>
+/// The steps of a reconcile: <see cref="ObserveAsync"/>, <see cref="PlanAsync"/>, <see cref="ExecuteAsync"/>. Only the last step has side
+/// effects, so the caller can write finalizers and the status before it. No step throws because an agent or the record store fails.
+/// </summary>
+/// <remarks>
+/// Keep one instance per volume and run one reconcile at a time. The instance holds only timers and caches, which a crash may lose.
+/// </remarks>
+public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordStore store, ReconcilerOptions options, TimeProvider time)
+{
+    private static readonly TimeSpan FirstBackoff = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
+
+    private readonly VolumeObserver observer = new(uid, agents, store, time);
+    private readonly DateTimeOffset observedSince = time.GetUtcNow();
+    private (string Actions, TimeSpan Wait, long Since)? backoff;
+    private string? lastFailure;
+    private long polledAt = time.GetTimestamp();
+
+    /// <summary>Reads the record and the latest reports of the agents.</summary>
+    public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
+        observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: false, token);
+
+    /// <summary>Decides what to do. If cached reports are not enough for that decision, polls the agents and decides again.</summary>
+    public async Task<ReconcileDecision> PlanAsync(ReconcileRequest request, VolumeObservation seen, CancellationToken token)
+    {
+        VolumeInput input = ToInput(request, seen);
+        VolumePlan? plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
+        if (plan is not null && NeedsFreshReports(plan))
+        {
+            polledAt = time.GetTimestamp();
+            seen = await observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: true, token);
+            input = ToInput(request, seen);
+            plan = seen.RecordFault is null ? VolumePlanner.Plan(input) : null;
+        }
+
+        if (plan is null)
+        {
+            return new(null, input, seen, VolumeStatusBuilder.RecordUnreadable(request.Volume.Status, seen.RecordFault!), []);
+        }
+
+        if (plan is { State: VolumeState.Protected, Actions.Count: 0 })
+        {
+            // Any failure belonged to a request that has been answered since.
+            lastFailure = null;
+        }
+
+        ReplicatedVolumeStatus status = VolumeStatusBuilder.Build(plan, input, seen, request.GuestSocket) with { Message = Message(plan) };
+        return new(plan, input, seen, status, RequestResults.Evaluate(request.Volume.Metadata.Name, plan, input));
+    }
+
+    /// <summary>Runs the planned actions in order, unless the same actions failed recently.</summary>
+    public async Task<VolumeOutcome> ExecuteAsync(ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
+    {
+        if (decision.Plan is not { } plan)
+        {
+            return decision.WithoutActions();
+        }
+
+        if (plan.Actions.Count == 0 || BacksOff(plan))
+        {
+            return decision.WithoutActions() with
+            {
+                RequeueAfter = Requeue.After(plan, decision.Input, agents, Remaining(plan)),
+                IsDeleted = plan.Actions.Count == 0 && IsDone(plan),
+            };
+        }
+
+        return await RunActionsAsync(request, decision, plan, token);
+    }
+
+    private static IEnumerable<string> KnownNodes(ReconcileRequest request)
+    {
+        string[] named = request.Volume.Status is { } last ? [last.CurrentPrimary, last.CurrentSecondary] : [];
+        return named.Where(n => n.Length > 0).Concat(request.Holders);
+    }
+
+    private VolumeInput ToInput(ReconcileRequest request, VolumeObservation seen)
+    {
+        VolumeStatus? primary = seen.Record is { } record ? seen.StatusOf(record.Primary) : null;
+        return new VolumeInput(uid, request.Volume.Spec, seen.Record, seen.Replicas, request.Intent)
+        {
+            Candidates = request.Candidates,
+            Holders = request.Holders,
+            PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
+            DiskSizeBefore = request.Volume.Status?.Size,
+            DeadNodeGrace = options.DeadNodeGrace,
+            HighestRevision = observer.HighestRevision,
+            NewestRecord = observer.NewestRecord,
+            Verify = VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()),
+            Now = time.GetUtcNow(),
+            ObservedSince = observedSince,
+        };
+    }
+
+    private bool NeedsFreshReports(VolumePlan plan)
+    {
+        // A record may only seem lost because the cache is late. Also, an agent may have changed the record after its last report.
+        if (plan.State == VolumeState.RecordLost)
+        {
+            return !BacksOff(plan);
+        }
+
+        // Without notifications, every observation is a poll.
+        if (!agents.AnnouncesChanges)
+        {
+            return false;
+        }
+
+        // Only a checkpoint and a verify are safe on old reports.
+        if (plan.Actions.Any(a => a is not (VolumeAction.Checkpoint or VolumeAction.Verify)))
+        {
+            return !BacksOff(plan);
+        }
+
+        // A missed notification must not make the volume wait forever.
+        return plan.State != VolumeState.Protected && time.GetElapsedTime(polledAt) >= PollInterval;
+    }
+
+    private string Message(VolumePlan plan) =>
+        lastFailure is null ? plan.Message : $"{plan.Message}; the last attempt failed: {lastFailure}";
+
+    private async Task<VolumeOutcome> RunActionsAsync(
+        ReconcileRequest request, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
+    {
+        ActionExecutor executor = new(uid, request.Volume with { Spec = decision.Input.AsMade }, options, agents, store);
+        List<ReconcileEvent> events = [decision.StateEvent];
+        List<SettledRequest> settled = [.. decision.Settled];
+        List<string> deleted = [];
+        string? failure = null;
+        foreach (VolumeAction action in plan.Actions)
+        {
+            if (failure is not null && !(plan.Deletion is not null && action is VolumeAction.DeleteReplica))
+            {
+                // A deletion tries every node. Any other plan stops at its first failure.
+                break;
+            }
+
+            if (action is VolumeAction.Checkpoint)
+            {
+                observer.CheckpointTried();
+            }
+
+            ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, decision.Seen, request.Volume.Spec, token);
+            events.Add(new(outcome.Done ? action.GetType().Name : "Failed", outcome.Message, !outcome.Done));
+            settled.AddRange(RequestResults.Evaluate(plan, action, outcome) is { } judged ? [judged] : []);
+            if (outcome.Written is { } written)
+            {
+                observer.Remember(written);
+            }
+
+            if (outcome.Done)
+            {
+                deleted.AddRange(action is VolumeAction.DeleteReplica delete ? [delete.Node] : []);
+                continue;
+            }
+
+            failure ??= outcome.Message;
+            if (action is VolumeAction.CheckCandidate && plan.IfRefused is { } back)
+            {
+                ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
+                events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
+            }
+        }
+
+        if (failure is null)
+        {
+            (backoff, lastFailure) = (null, null);
+            return new(plan, decision.Status, decision.Seen, events, settled, Worked: true, VolumePlanner.BusyRecheck)
+            {
+                Deleted = deleted,
+                IsDeleted = IsDone(plan),
+            };
+        }
+
+        Failed(plan, failure);
+        ReplicatedVolumeStatus status = decision.Status with { Message = Message(plan) };
+        return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
+    }
+
+    private static bool IsDone(VolumePlan plan) => plan.Deletion is { } deletion && !deletion.Waiting.Any();
+
+    /// <summary>
+    /// Cancels the call if its agent or its pool is unavailable for the heartbeat timeout, because a failover may be due.
+    /// </summary>
+    private async Task<ActionOutcome> DoWhileAnsweringAsync(
+        ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
+    {
+        using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);
+        Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
+        while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
+        {
+            if (await observer.UnavailableForAsync(node, spec.StoragePool, seen, token) > spec.Failover.HeartbeatTimeout.Value)
+            {
+                await call.CancelAsync();
+                return await AbandonedAsync(work, node);
+            }
+        }
+
+        return await work;
+    }
+
+    private static async Task<ActionOutcome> AbandonedAsync(Task<ActionOutcome> work, string node)
+    {
+        try
+        {
+            return await work;
+        }
+        catch (Exception e) when (e is OperationCanceledException or Grpc.Core.RpcException)
+        {
+            return ActionOutcome.Failure($"{node} does not answer, or its pool hangs");
+        }
+    }
+
+    private void Failed(VolumePlan plan, string message)
+    {
+        TimeSpan wait = backoff is { } last && last.Actions == Text(plan) ? last.Wait * 2 : FirstBackoff;
+        backoff = (Text(plan), wait < LongestBackoff ? wait : LongestBackoff, time.GetTimestamp());
+        lastFailure = message;
+    }
+
+    /// <summary>Failed actions are retried with exponential backoff. A plan with other actions runs at once.</summary>
+    private bool BacksOff(VolumePlan plan) => Remaining(plan) is not null;
+
+    private TimeSpan? Remaining(VolumePlan plan) =>
+        backoff is { } last && last.Actions == Text(plan) && last.Wait - time.GetElapsedTime(last.Since) is var left && left > TimeSpan.Zero ? left : null;
+
+    private static string Text(VolumePlan plan) => string.Join(';', plan.Actions);
+}
