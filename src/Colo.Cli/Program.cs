@@ -29,7 +29,7 @@ if (parsed.Errors.Count > 0)
         await Console.Error.WriteLineAsync($"{CalledAs.Command}: {message}");
     }
 
-    await Console.Error.WriteLineAsync($"{CalledAs.Command}: --help shows what can be given");
+    await Console.Error.WriteLineAsync($"{CalledAs.Command}: run with --help for usage");
     return ExitCode.Usage;
 }
 

@@ -6,19 +6,19 @@ namespace Colo.Operator;
 /// </summary>
 internal static partial class OperatorLog
 {
-    [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads; it drives the volumes of {Namespaces}")]
+    [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads; it manages the volumes of {Namespaces}")]
     public static partial void Leads(this ILogger log, string identity, string namespaces);
 
-    [LoggerMessage(2001, LogLevel.Error, "operator {Identity} does not lead any more and ends: {Reason}")]
+    [LoggerMessage(2001, LogLevel.Error, "operator {Identity} lost its leadership and exits: {Reason}")]
     public static partial void LeadershipLost(this ILogger log, string identity, string reason);
 
-    [LoggerMessage(2004, LogLevel.Information, "the agent of {Node} has its certificate (request {Request})")]
+    [LoggerMessage(2004, LogLevel.Information, "signed the agent certificate of {Node} (request {Request})")]
     public static partial void CertificateSigned(this ILogger log, string node, string request);
 
     [LoggerMessage(2005, LogLevel.Warning, "certificate request {Request} of {User} is denied: {Reason}")]
     public static partial void CertificateDenied(this ILogger log, string request, string user, string reason);
 
-    [LoggerMessage(2006, LogLevel.Warning, "certificate requests of agents are not answered, trying again: {Reason}")]
+    [LoggerMessage(2006, LogLevel.Warning, "cannot process certificate requests of agents, retrying: {Reason}")]
     public static partial void CertificateRequestsNotAnswered(this ILogger log, string reason);
 
     [LoggerMessage(2200, LogLevel.Information, "volume {Volume}: {State}, {Phase}: {Message}")]
@@ -30,10 +30,10 @@ internal static partial class OperatorLog
     [LoggerMessage(2202, LogLevel.Warning, "volume {Volume}: {Outcome}")]
     public static partial void ActionFailed(this ILogger log, string volume, string outcome);
 
-    [LoggerMessage(2204, LogLevel.Information, "volume {Volume}: the name now is another volume ({Uid}, before {Former})")]
+    [LoggerMessage(2204, LogLevel.Information, "volume {Volume} was recreated with UID {Uid} (was {Former})")]
     public static partial void VolumeRecreated(this ILogger log, string volume, string uid, string former);
 
-    [LoggerMessage(2205, LogLevel.Warning, "volume {Volume}: deletion goes on without {Node}: {Left}")]
+    [LoggerMessage(2205, LogLevel.Warning, "volume {Volume}: deletion continues without {Node}: {Left}")]
     public static partial void ReplicaLeftBehind(this ILogger log, string volume, string node, string left);
 
     [LoggerMessage(2206, LogLevel.Warning, "volume {Volume}: status not written: {Reason}")]

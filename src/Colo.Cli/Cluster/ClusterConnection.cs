@@ -56,7 +56,7 @@ internal sealed class ClusterConnection : IDisposable
         {
             FileInfo[] files = [.. several.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries).Where(File.Exists).Select(f => new FileInfo(f))];
             return files.Length == 0
-                ? throw new FileNotFoundException($"$KUBECONFIG names {several}, and nothing is there")
+                ? throw new FileNotFoundException($"$KUBECONFIG names {several}, which does not exist")
                 : files.Length == 1
                     ? KubernetesClientConfiguration.BuildConfigFromConfigFile(files[0], context)
                     : KubernetesClientConfiguration.BuildConfigFromConfigObject(Merged(files), context);

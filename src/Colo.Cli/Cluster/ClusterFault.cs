@@ -34,7 +34,7 @@ internal static class ClusterFault
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
         ApiErrorKind.NotFound => new CommandException(ExitCode.NotRunning,
             $"{Where(cluster)} knows no {ReplicatedVolume.KindName} ({VolumeClient.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}): install the chart colo-operator, or its crds/"),
-        ApiErrorKind.Conflict => new CommandException(ExitCode.Failed, $"it was changed or made anew at this moment: {e.Message}"),
+        ApiErrorKind.Conflict => new CommandException(ExitCode.Failed, $"the volume was just changed or recreated: {e.Message}"),
         _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}"),
     };
 

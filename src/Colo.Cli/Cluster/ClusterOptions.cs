@@ -17,25 +17,25 @@ internal static class ClusterOptions
 
     public static readonly Option<string?> Kubeconfig = new("--kubeconfig")
     {
-        Description = "The kubeconfig file; $KUBECONFIG, then ~/.kube/config where left out",
+        Description = "Kubeconfig file (default: $KUBECONFIG, then ~/.kube/config)",
         HelpName = "FILE",
     };
 
     public static readonly Option<string?> Context = new("--context")
     {
-        Description = "The context of the kubeconfig; its current one where left out",
+        Description = "Kubeconfig context (default: the current context)",
         HelpName = "NAME",
     };
 
     public static readonly Option<string?> Namespace = new("--namespace", "-n")
     {
-        Description = "The namespace; the context's where left out",
+        Description = "Namespace (default: the context's namespace)",
         HelpName = "NS",
     };
 
     public static readonly Option<Duration?> Timeout = new("--timeout")
     {
-        Description = "How long to wait: for the outcome of a request (60s where left out), for an answer of the cluster (30s)",
+        Description = "How long to wait (default: 60s for a request, 30s for a read)",
         HelpName = "30s",
         CustomParser = result =>
         {

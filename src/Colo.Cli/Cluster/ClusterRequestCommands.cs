@@ -12,7 +12,7 @@ internal static class ClusterRequestCommands
 
     private static readonly Option<bool> Wait = new("--wait")
     {
-        Description = "Wait for the outcome; --wait=false only asks",
+        Description = "Wait for the result. With --wait=false, only submit the request",
         DefaultValueFactory = _ => true,
     };
 
@@ -25,8 +25,8 @@ internal static class ClusterRequestCommands
 
     public static Command SwitchOver()
     {
-        Option<string?> to = new("--to") { Description = "The node that shall be primary; the present secondary where left out", HelpName = "NODE" };
-        Command command = new("switchover", "Change the roles without losing a write: hold writes, record, promote") { Volume, to, Wait };
+        Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
+        Command command = new("switchover", "Swap primary and secondary without losing a write") { Volume, to, Wait };
         command.SetAction((parsed, token) => AskAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
         return command.OnCluster();
     }
@@ -40,7 +40,7 @@ internal static class ClusterRequestCommands
             Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",
             HelpName = "UID",
         };
-        Command command = new("failover", "Promote the secondary; refused unless it is in sync (prefer switchover while both nodes live)")
+        Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
             Volume, point, force, accept, Wait,
         };
@@ -58,7 +58,7 @@ internal static class ClusterRequestCommands
     public static Command Resync()
     {
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
-        Command command = new("resync", "Copy everything to a node's copy again. Until that ends, the volume has only one complete copy") { Volume, node, Wait };
+        Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { Volume, node, Wait };
         command.SetAction((parsed, token) => AskAsync(parsed, _ => VolumeRequest.Resync(parsed.GetValue(node)!), token));
         return command.OnCluster();
     }
@@ -80,7 +80,7 @@ internal static class ClusterRequestCommands
     {
         if (uid is not null && uid != volume.Uid)
         {
-            throw new CommandException(ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}; nothing was asked for");
+            throw new CommandException(ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}; nothing was requested");
         }
 
         return VolumeRequest.FailOver(volume.Readable().Status?.Term ?? 0, uid, recoveryPoint);
@@ -103,7 +103,7 @@ internal static class ClusterRequestCommands
         ClusterVolume asked = await client.PatchAsync(volume, request.MergePatch(volume.Uid), token);
         if (lease is null)
         {
-            Console.WriteLine($"{what} is asked for");
+            Console.WriteLine($"{what} is requested");
             return ExitCode.Ok;
         }
 
@@ -116,7 +116,7 @@ internal static class ClusterRequestCommands
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            throw new CommandException(ExitCode.Failed, $"{what} stays asked for; it is withdrawn by: {request.WithdrawnBy(volume)}");
+            throw new CommandException(ExitCode.Failed, $"{what} is still pending. To cancel it: {request.WithdrawnBy(volume)}");
         }
         catch (OperationCanceledException)
         {
@@ -133,7 +133,7 @@ internal static class ClusterRequestCommands
         { Outcome: RequestOutcome.Fulfilled } => Say($"{what} {(outcome.Verb == "resync" ? "has begun" : "is done")}: {outcome.Message} ({took.TotalMilliseconds:0} ms)"),
         { Outcome: RequestOutcome.Refused } => throw new CommandException(ExitCode.Failed, $"{what} was refused: {outcome.Message}"),
         { } => throw new CommandException(ExitCode.Failed, $"{what} failed: {outcome.Message}"),
-        null => throw new CommandException(ExitCode.Failed, $"{what} was taken up, and the status does not say what came of it; see `{CalledAs.Command} events`"),
+        null => throw new CommandException(ExitCode.Failed, $"{what} was accepted, but its result is unknown; see `{CalledAs.Command} events`"),
     };
 
     private static int Say(string sentence)
@@ -148,6 +148,7 @@ internal static class ClusterRequestCommands
         (bool? runs, string sentence) = await lease.JudgeAsync(token);
         return new CommandException(
             runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
-            $"{what}: no outcome within {new Duration(timeout)}; {sentence}. An operator that finds it a minute after it was made does not carry it out; it is withdrawn at once by: {request.WithdrawnBy(volume)}");
+            $"{what}: no outcome within {new Duration(timeout)}; {sentence}. "
+            + $"The request expires if it does not start within a minute. To cancel it: {request.WithdrawnBy(volume)}");
     }
 }

@@ -29,13 +29,13 @@ internal static class ClusterStatusCommand
     {
         Argument<string?> volume = new("volume")
         {
-            Description = "All there is to see of this volume; a table of all volumes where left out",
+            Description = "Show the details of this volume (default: list all volumes)",
             Arity = ArgumentArity.ZeroOrOne,
             HelpName = "volume",
             CompletionSources = { VolumeNames.Complete },
         };
         Option<ClusterOutput?> output = CommonOptions.Choice<ClusterOutput>(
-            "Text for people; wide: more of it; json or yaml: the ReplicatedVolume, or a List of them", "--output", "-o");
+            "Output format (default: text)", "--output", "-o");
         Option<bool> watch = new("--watch", "-w") { Description = "Show it again whenever it changes, until Ctrl-C" };
         Command command = new("status", "Show the volumes: phase, replicas, checkpoint, buffer, errors, resync, endpoints, events")
         {
@@ -144,6 +144,6 @@ internal static class ClusterStatusCommand
 
     /// <summary>Bookmarks come every minute, where nothing else does.</summary>
     private static string? SilenceOf(Informer<JsonObject> informer) => informer.SilentFor is { TotalSeconds: > 90 } silent
-        ? $"the cluster has not answered for {Age.Span(silent)}: this is what was seen last"
+        ? $"the cluster has not answered for {Age.Span(silent)}; this status may be outdated"
         : null;
 }

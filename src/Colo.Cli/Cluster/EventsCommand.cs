@@ -12,12 +12,12 @@ internal static class EventsCommand
     {
         Argument<string?> volume = new("volume")
         {
-            Description = "Of this volume only",
+            Description = "Show only the Events of this volume",
             Arity = ArgumentArity.ZeroOrOne,
             HelpName = "volume",
             CompletionSources = { VolumeNames.Complete },
         };
-        Command command = new("events", "Show what happened to the volumes, the latest last") { volume, ClusterOptions.AllNamespaces };
+        Command command = new("events", "Show the Events of volumes, oldest first") { volume, ClusterOptions.AllNamespaces };
         command.SetAction((parsed, token) => RunAsync(parsed, parsed.GetValue(volume), token));
         return command.OnCluster();
     }
@@ -67,7 +67,7 @@ internal static class EventsCommand
             ]);
         }
 
-        console.Write(grid);
+        console.Write(new Unwrapped(grid));
     }
 
     private static string AgeOf(ClusterEvent happened, DateTimeOffset now) => happened.Count > 1

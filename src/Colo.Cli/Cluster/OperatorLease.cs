@@ -71,7 +71,7 @@ internal sealed class OperatorLease
     {
         if (before is null || now is null)
         {
-            return (null, "whether an operator runs cannot be told: no access to Leases");
+            return (null, "whether an operator runs is unknown: no access to Leases");
         }
 
         if (now.Count == 0)
@@ -93,8 +93,8 @@ internal sealed class OperatorLease
 
         string since = between.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
         return between.TotalSeconds > (held.Spec.LeaseDurationSeconds ?? 0)
-            ? (false, $"no operator runs: {held.Spec.HolderIdentity} has not renewed the Lease {Full(held)} for the {since} s that were waited")
-            : (null, $"whether the operator runs cannot be told: its Lease {Full(held)} was watched for {since} s only");
+            ? (false, $"no operator runs: {held.Spec.HolderIdentity} has not renewed the Lease {Full(held)} for {since} s")
+            : (null, $"whether the operator runs is unknown: its Lease {Full(held)} was watched for {since} s only");
     }
 
     private static async Task<IReadOnlyList<V1Lease>?> ReadAsync(ClusterConnection cluster, CancellationToken token)

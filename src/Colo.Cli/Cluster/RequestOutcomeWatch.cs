@@ -123,7 +123,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         return now switch
         {
             RequestProgress.Judged => seen.Status.LastRequest,
-            RequestProgress.Replaced => throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was asked for meanwhile; see status"),
+            RequestProgress.Replaced => throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile; see status"),
             _ => null,
         };
     }

@@ -40,7 +40,7 @@ internal static class VerifyWatch
 
             if (waited > limit)
             {
-                throw new CommandException(ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}; it goes on: see status");
+                throw new CommandException(ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}; it continues: see status");
             }
 
             await Task.Delay(Poll, token);

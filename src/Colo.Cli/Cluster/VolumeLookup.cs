@@ -11,7 +11,7 @@ internal static class VolumeLookup
     {
         if (name.Length == 0 || name.Contains('/', StringComparison.Ordinal))
         {
-            throw new CommandException(ExitCode.Usage, $"'{name}' is no name of a volume");
+            throw new CommandException(ExitCode.Usage, $"'{name}' is not a valid volume name");
         }
 
         if (allNamespaces)
@@ -43,7 +43,7 @@ internal static class VolumeLookup
             {
                 0 => $"{missing}; {TheseExist([.. all.Where(v => v.Namespace == @namespace)], v => v.Name)}",
                 1 => $"{missing}; there is one in namespace {elsewhere[0].Namespace} (-n {elsewhere[0].Namespace})",
-                _ => $"{missing}; there are such in the namespaces {string.Join(", ", elsewhere.Select(v => v.Namespace))}: choose one with -n",
+                _ => $"{missing}; it exists in the namespaces {string.Join(", ", elsewhere.Select(v => v.Namespace))}: choose one with -n",
             });
         }
         catch (CommandException e)

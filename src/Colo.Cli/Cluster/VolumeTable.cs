@@ -28,7 +28,7 @@ internal static class VolumeTable
             grid.AddRow([.. row]);
         }
 
-        return grid;
+        return new Unwrapped(grid);
     }
 
     private static IEnumerable<Text> Row(ClusterVolume volume, DateTimeOffset now)
@@ -67,7 +67,7 @@ internal static class VolumeTable
             new(read.Spec.Mode.ToString()),
             new(read.Spec.StoragePool),
             new(volume.Uid),
-            new(volume.Status.Message),
+            SafeText.Of(volume.Status.Message),
         ]
-        : [new(""), new(""), new(""), new(volume.Uid), new(volume.Problem ?? "")];
+        : [new(""), new(""), new(""), new(volume.Uid), SafeText.Of(volume.Problem ?? "")];
 }

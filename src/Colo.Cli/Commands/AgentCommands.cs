@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
 using Colo.Cli.Local;
-using Spectre.Console;
 
 namespace Colo.Cli.Commands;
 
@@ -15,17 +14,16 @@ internal static class AgentCommands
         {
             LocalLayout layout = parsed.Layout();
             LocalState state = LocalState.LoadRequired(layout);
-            Table table = new() { Border = TableBorder.Simple };
-            table.AddColumns("Node", "Pid", "gRPC", "Replication", "Metrics", "Log");
             foreach (LocalAgent agent in state.Agents)
             {
-                table.AddRow(
-                    agent.Node, new AgentProcess(layout, agent).Pid?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "not running",
-                    layout.AgentSocket(agent.Node), layout.ReplicationSocket(agent.Node), $"http://127.0.0.1:{agent.MetricsPort}/metrics",
-                    layout.AgentLog(agent.Node));
+                int? pid = new AgentProcess(layout, agent).Pid;
+                Console.WriteLine($"{agent.Node}: {(pid is null ? "not running" : $"pid {pid}")}");
+                Console.WriteLine($"  gRPC:         {layout.AgentSocket(agent.Node)}");
+                Console.WriteLine($"  Replication:  {layout.ReplicationSocket(agent.Node)}");
+                Console.WriteLine($"  Metrics:      http://127.0.0.1:{agent.MetricsPort}/metrics");
+                Console.WriteLine($"  Log:          {layout.AgentLog(agent.Node)}");
             }
 
-            AnsiConsole.Write(table);
             return Task.FromResult(ExitCode.Ok);
         });
         return command;
@@ -34,7 +32,7 @@ internal static class AgentCommands
     public static Command Start()
     {
         Argument<string> node = new("node") { Description = "node-a or node-b" };
-        Command command = new("start-agent", "Start a node's agent again; a former primary is then taken in as secondary") { node };
+        Command command = new("start-agent", "Start a node's agent. A former primary rejoins as secondary") { node };
         command.SetAction(async (parsed, token) =>
         {
             (LocalLayout layout, LocalState state, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
@@ -56,8 +54,8 @@ internal static class AgentCommands
     public static Command Stop()
     {
         Argument<string> node = new("node") { Description = "node-a or node-b" };
-        Option<bool> kill = new("--kill") { Description = "SIGKILL: as if the node had died" };
-        Command command = new("stop-agent", "Stop a node's agent; with --kill, as its node's death would") { node, kill };
+        Option<bool> kill = new("--kill") { Description = "Send SIGKILL to simulate a node failure" };
+        Command command = new("stop-agent", "Stop a node's agent") { node, kill };
         command.SetAction(async (parsed, token) =>
         {
             (_, _, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
@@ -70,9 +68,9 @@ internal static class AgentCommands
 
     public static Command Logs()
     {
-        Argument<string> whose = new("whose") { Description = "node-a, node-b or control", DefaultValueFactory = _ => "control" };
-        Option<bool> follow = new("--follow", "-f") { Description = "Go on showing what is written" };
-        Option<int> lines = new("--lines", "-n") { Description = "How many of the last lines", DefaultValueFactory = _ => 50 };
+        Argument<string> whose = new("process") { Description = "node-a, node-b or control", DefaultValueFactory = _ => "control" };
+        Option<bool> follow = new("--follow", "-f") { Description = "Keep printing new lines" };
+        Option<int> lines = new("--lines", "-n") { Description = "Number of lines to show", DefaultValueFactory = _ => 50 };
         Command command = new("logs", "Show a log") { whose, follow, lines };
         command.SetAction(async (parsed, token) =>
         {

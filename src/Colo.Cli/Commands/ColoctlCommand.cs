@@ -8,10 +8,15 @@ internal static class ColoctlCommand
 {
     private const string Purpose =
         """
-        Replicated disks for virtual machines: a copy on a second node that is ready to take over.
+        Replicated disks for virtual machines.
 
-        Exit codes: 0 done, 1 failed or refused, 2 wrong command line or no such volume, 3 no outcome within the time, 4 nothing answers: no
-        cluster, no ReplicatedVolumes in it, no operator, or (local) nothing runs here, 5 verify found differences and repaired them.
+        Exit codes:
+          0  success
+          1  failed or refused
+          2  invalid command line, or no such volume
+          3  timed out
+          4  no cluster, CRD, operator or local control loop was found
+          5  verify found differences and repaired them
         """;
 
     public static RootCommand Create()
@@ -41,10 +46,10 @@ internal static class ColoctlCommand
     {
         Command local = new("local",
             """
-            Replicated volumes on one machine: two agents, an embedded arbiter and control loop, no Kubernetes.
+            Run replicated volumes on one machine, without Kubernetes.
 
-            Exit codes: 0 done, 1 failed or refused, 2 wrong command line or manifest, 3 not within the time, 4 nothing runs here,
-            5 verify found differences and repaired them.
+            Exit codes: 0 success, 1 failed or refused, 2 invalid command line or
+            manifest, 3 timed out, 4 not running, 5 verify repaired differences.
             """)
         {
             UpCommand.Create(),

@@ -9,7 +9,7 @@ internal static class CommonOptions
 {
     public static readonly Option<DirectoryInfo> Dir = new("--dir")
     {
-        Description = "Where everything of this installation stands",
+        Description = "Directory for the data and state of this installation",
         HelpName = "DIR",
         DefaultValueFactory = _ => new DirectoryInfo(LocalLayout.DefaultDirectory()),
         Recursive = true,
@@ -17,7 +17,7 @@ internal static class CommonOptions
 
     public static Argument<string?> Volume() => new("volume")
     {
-        Description = "The volume's name; may be left out where there is only one",
+        Description = "Name of the volume (optional if there is only one)",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
@@ -58,7 +58,7 @@ internal static class CommonOptions
         };
 
     public static Option<RecoveryPoint?> RecoveryPoint() => Choice<RecoveryPoint>(
-        "Every acknowledged write, or the state of the last checkpoint; the spec's if left out", "--recovery-point");
+        "Recover the latest write or the last checkpoint (default: as in the spec)", "--recovery-point");
 
     public static LocalLayout Layout(this ParseResult parsed) => new(parsed.GetValue(Dir)!.FullName);
 }

@@ -23,9 +23,9 @@ internal static class RequestCommands
     public static Command SwitchOver()
     {
         Argument<string?> volume = CommonOptions.Volume();
-        Option<string?> to = new("--to") { Description = "The node that shall be primary; the present secondary where left out", HelpName = "NODE" };
+        Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
-        Command command = new("switchover", "Change the roles without losing a write: hold writes, record, promote") { volume, to, timeout };
+        Command command = new("switchover", "Swap primary and secondary without losing a write") { volume, to, timeout };
         command.SetAction((parsed, token) => AskAsync(
             parsed.Layout(), new ControlRequest("switchover", parsed.GetValue(volume)) { To = parsed.GetValue(to) }, parsed.GetValue(timeout), token));
         return command;
@@ -42,7 +42,7 @@ internal static class RequestCommands
             HelpName = "UID",
         };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
-        Command command = new("failover", "Promote the secondary; refused unless it is in sync (prefer switchover while both nodes live)")
+        Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
             volume, point, force, accept, timeout,
         };
@@ -78,7 +78,7 @@ internal static class RequestCommands
             VerifyProgressLine line = new(name, Console.Error);
             return await new VolumeWaiter(parsed.Layout(), Console.Error).UntilAsync(name, s => line.HasEnded(s.Verify, request.Id), bound, token) is { } ended
                 ? VerifyOutcome.Report(name, ended.Single().Volume.Status!.Verify!)
-                : throw new CommandException(ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}; it goes on: see status");
+                : throw new CommandException(ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}; it continues: see status");
         });
         return command;
     }
@@ -86,8 +86,8 @@ internal static class RequestCommands
     public static Command Wait()
     {
         Argument<string?> volume = CommonOptions.Volume();
-        Option<VolumePhase?> phase = CommonOptions.Choice<VolumePhase>("The phase to wait for; Protected where left out", "--for");
-        Option<string?> primary = new("--primary") { Description = "And wait until this node serves as primary", HelpName = "NODE" };
+        Option<VolumePhase?> phase = CommonOptions.Choice<VolumePhase>("The phase to wait for (default: Protected)", "--for");
+        Option<string?> primary = new("--primary") { Description = "Also wait until this node serves as primary", HelpName = "NODE" };
         Option<bool> serving = new("--serving") { Description = "Wait for a serving primary only, whatever the phase" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait", 60);
         Command command = new("wait", "Wait until a volume (or all) has reached a phase") { volume, phase, primary, serving, timeout };
@@ -101,7 +101,7 @@ internal static class RequestCommands
                 (node is null || s.CurrentPrimary == node);
             TimeSpan bound = parsed.GetValue(timeout);
             return await new VolumeWaiter(parsed.Layout(), Console.Error).UntilAsync(parsed.GetValue(volume), Reached, bound, token) is null
-                ? throw new CommandException(ExitCode.TimedOut, $"not within {new Duration(bound)}")
+                ? throw new CommandException(ExitCode.TimedOut, $"timed out after {new Duration(bound)}")
                 : ExitCode.Ok;
         });
         return command;
@@ -127,7 +127,7 @@ internal static class RequestCommands
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            throw new CommandException(ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}; it goes on: see status");
+            throw new CommandException(ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}; it continues: see status");
         }
     }
 }

@@ -25,7 +25,7 @@ internal static class StatusCommand
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<OutputFormat?> output = CommonOptions.Choice<OutputFormat>(
-            "Text for people; json or yaml: the ReplicatedVolume with its status", "--output", "-o");
+            "Output format (default: text)", "--output", "-o");
         Option<bool> watch = new("--watch", "-w") { Description = "Show it again every second until Ctrl-C" };
         Command command = new("status", "Show the volumes: replicas, checkpoint, buffer, errors, resync, endpoints") { volume, output, watch };
         command.SetAction((parsed, token) => RunAsync(

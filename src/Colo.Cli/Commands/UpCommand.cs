@@ -20,7 +20,7 @@ internal static class UpCommand
             AllowMultipleArgumentsPerToken = false,
         };
         Option<bool> foreground = new("--foreground") { Description = "Run the control loop here until Ctrl-C, then stop the agents (data is kept)" };
-        Option<bool> restart = new("--restart-agents") { Description = "The control loop starts an agent again when it has died" };
+        Option<bool> restart = new("--restart-agents") { Description = "Restart agents that exit" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait until every volume is Protected", 60);
         Command command = new("up", "Start two agents and a control loop, and bring the volumes of the manifests up")
         {
@@ -61,7 +61,7 @@ internal static class UpCommand
             string reasons = string.Concat((last?.Volumes ?? []).Where(v => v.Volume.Status!.Phase != VolumePhase.Protected)
                 .Select(v => $"{v.Volume.Metadata.Name} is {v.Volume.Status!.Phase}: {v.Volume.Status.Message}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
-                $"{reasons}not every volume is Protected after {new Duration(timeout)}; it goes on in the background: coloctl local status --dir {layout.Root}");
+                $"{reasons}not every volume is Protected after {new Duration(timeout)}; it continues in the background: coloctl local status --dir {layout.Root}");
         }
 
         Announce(ready);
@@ -215,7 +215,8 @@ internal static class UpCommand
         {
             Console.WriteLine($"{volume.Metadata.Name} is {volume.Status!.Phase}; its guest connects to");
             Console.WriteLine($"  {volume.Status.Endpoint?.Uri}");
-            Console.WriteLine($"  (unix socket {volume.Status.Endpoint?.Unix}; the path stays the same over a failover)");
+            Console.WriteLine("or to this unix socket, whose path stays the same after a failover:");
+            Console.WriteLine($"  {volume.Status.Endpoint?.Unix}");
         }
     }
 }

@@ -103,7 +103,7 @@ public sealed class ControlLoop : IDisposable
             "switchover" => await loop.AskAsync(RequestVerb.Switchover,
                 (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
             "verify" => await loop.AskAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
-            _ => new RequestOutcome(false, $"no request '{request.Verb}'"),
+            _ => new RequestOutcome(false, $"unknown request '{request.Verb}'"),
         };
         return new ControlReply(outcome.Done, outcome.Message) { Volumes = [new VolumeReport(loop.Latest, loop.Events.Latest)] };
     }
@@ -127,7 +127,7 @@ public sealed class ControlLoop : IDisposable
                 AgentProcess process = new(layout, agent);
                 if (process.Pid is null)
                 {
-                    await log.WriteLineAsync($"{time.GetUtcNow():O} the agent of {agent.Node} is gone; starting it");
+                    await log.WriteLineAsync($"{time.GetUtcNow():O} the agent of {agent.Node} has exited; restarting it");
                     process.Start(AgentBinary.Find(), state.Pools);
                 }
             }

@@ -31,7 +31,10 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         layout.RequireOwn();
         try
         {
-            return VolumeDocument.FromJson<LocalState>(File.ReadAllText(layout.State));
+            LocalState state = VolumeDocument.FromJson<LocalState>(File.ReadAllText(layout.State));
+            return state.InvalidName() is { } name
+                ? throw new CommandException(ExitCode.Failed, $"{layout.State}: '{Printable.Of(name)}' is not a valid name")
+                : state;
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -58,4 +61,9 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         // As with a record: the rename changed this inode too, and goes to disk with it.
         FileSync.Flush(file, layout.State);
     }
+
+    /// <summary>These names become parts of paths, some of which `down` deletes recursively.</summary>
+    private string? InvalidName() => Nodes.Concat(Pools).Concat(Volumes.SelectMany(v => new[] { v.Name, v.Uid }))
+        .Select(name => name ?? "")
+        .FirstOrDefault(name => name is "" or "." or ".." || name.Any(c => c == '/' || char.IsControl(c)));
 }

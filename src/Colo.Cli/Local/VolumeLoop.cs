@@ -37,10 +37,10 @@ public sealed class VolumeLoop
         if (this.volume.Intent != volume.Intent)
         {
             saveIntent(this.volume.Intent);
-            Events.Add("RequestExpired", $"a request of {volume.Intent.RequestedAt:O} expired before it was taken up; it is not carried out");
+            Events.Add("RequestExpired", $"a request of {volume.Intent.RequestedAt:O} expired before it could start");
         }
 
-        Latest = Describe(new ReplicatedVolumeStatus { Phase = VolumePhase.Pending, Message = "not looked at yet" });
+        Latest = Describe(new ReplicatedVolumeStatus { Phase = VolumePhase.Pending, Message = "not reconciled yet" });
     }
 
     private sealed record Pending(RequestVerb Verb, TaskCompletionSource<RequestOutcome> Answer);
@@ -73,7 +73,7 @@ public sealed class VolumeLoop
         {
             if (pending is not null)
             {
-                return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is under way");
+                return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
 
             pending = new Pending(verb, answer);

@@ -10,8 +10,9 @@ namespace Colo.Cli.Status;
 /// </summary>
 internal sealed class LiveScreen : IDisposable
 {
-    private const string EnterSecondScreen = "\e[?1049h\e[?25l";
-    private const string LeaveSecondScreen = "\e[?25h\e[?1049l";
+    // Line wrapping (mode 7) is off on the alternate screen, because a wrapped line would scroll the frame.
+    private const string EnterSecondScreen = "\e[?1049h\e[?25l\e[?7l";
+    private const string LeaveSecondScreen = "\e[?7h\e[?25h\e[?1049l";
     private const string Home = "\e[H";
     private const string ClearRestOfLine = "\e[K";
     private const string ClearRestOfScreen = "\e[J";

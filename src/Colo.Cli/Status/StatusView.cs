@@ -10,7 +10,7 @@ namespace Colo.Cli.Status;
 /// <summary>A volume for a person's eyes, in sections as `kubectl cnpg status` has them. Everything shown is escaped: names are data.</summary>
 public static class StatusView
 {
-    private const int BarWidth = 40;
+    private const int BarWidth = 30;
 
     /// <summary>Older ones are what `coloctl events` and the log are for.</summary>
     private const int EventsShown = 8;
@@ -21,7 +21,7 @@ public static class StatusView
         ReplicatedVolume volume = report.Volume;
         ReplicatedVolumeStatus status = volume.Status ?? new ReplicatedVolumeStatus();
         Section(console, "Volume", VolumeGrid(volume, status, now));
-        Section(console, "Replicas", Replicas(status, now));
+        Section(console, "Replicas", Replicas(status, now), wrap: false);
         Section(console, "Checkpoint", Checkpoint(volume.Spec, status, now));
         if (status.Buffer is { } buffer)
         {
@@ -42,10 +42,10 @@ public static class StatusView
         }
 
         Section(console, "Errors", Errors(status));
-        Section(console, "Endpoints", Endpoints(status));
+        Section(console, "Endpoints", Endpoints(status), wrap: false);
         if (wide && status.Conditions.Count > 0)
         {
-            Section(console, "Conditions", Conditions(status, now));
+            Section(console, "Conditions", Conditions(status, now), wrap: false);
         }
 
         if (report.Events.Count > 0)
@@ -54,11 +54,12 @@ public static class StatusView
         }
     }
 
-    private static void Section(IAnsiConsole console, string title, IRenderable content)
+    private static void Section(IAnsiConsole console, string title, IRenderable content, bool wrap = true)
     {
         console.MarkupLine($"[bold green]{title}[/]");
         // A table ends with an empty line of its own.
-        console.Write(new Padder(content, new Padding(2, 0, 0, content is Table ? 0 : 1)));
+        Padder padded = new(content, new Padding(2, 0, 0, content is Table ? 0 : 1));
+        console.Write(wrap ? padded : new Unwrapped(padded));
     }
 
     private static Grid VolumeGrid(ReplicatedVolume volume, ReplicatedVolumeStatus status, DateTimeOffset now)
@@ -83,7 +84,7 @@ public static class StatusView
 
         if (volume.Metadata.DeletionTimestamp is { } deletion)
         {
-            Pair(grid, "Deletion", $"asked for {Age.Ago(now - deletion)}; waits for {string.Join(", ", volume.Metadata.Finalizers ?? [])}");
+            Pair(grid, "Deletion", $"requested {Age.Ago(now - deletion)}; waits for {string.Join(", ", volume.Metadata.Finalizers ?? [])}");
         }
 
         return grid;
@@ -116,7 +117,7 @@ public static class StatusView
     private static Grid Checkpoint(ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status, DateTimeOffset now)
     {
         Grid grid = Pairs();
-        Pair(grid, "Interval", spec.EffectiveCheckpointInterval is not { } interval ? "no checkpoints" : interval == TimeSpan.Zero ? "only when asked for" : new Duration(interval).ToString());
+        Pair(grid, "Interval", spec.EffectiveCheckpointInterval is not { } interval ? "no checkpoints" : interval == TimeSpan.Zero ? "only on request" : new Duration(interval).ToString());
         if (status.Checkpoint is { } checkpoint)
         {
             Pair(grid, "Completed", checkpoint.Sequence.ToString(CultureInfo.InvariantCulture) + " under this term");
@@ -153,12 +154,17 @@ public static class StatusView
             return SafeText.Of("none: no primary serves", new Style(Color.Yellow));
         }
 
-        Grid grid = Pairs();
-        Pair(grid, "Guest socket", endpoint.Unix ?? "none: no primary serves");
-        Pair(grid, "Guest URI", endpoint.Uri);
-        Pair(grid, "Guest TCP", endpoint.Tcp);
-        Pair(grid, "Secondary's view", endpoint.SecondaryUri);
-        return grid;
+        (string Name, string? Address)[] endpoints =
+        [
+            ("Guest socket", endpoint.Unix ?? "none: no primary serves"),
+            ("Guest URI", endpoint.Uri),
+            ("Guest TCP", endpoint.Tcp),
+            ("Secondary's view", endpoint.SecondaryUri),
+        ];
+
+        // Each address has its own line, so that it can be copied.
+        return new Rows(endpoints.Where(e => !string.IsNullOrEmpty(e.Address))
+            .SelectMany(e => new[] { SafeText.Of($"{e.Name}:"), SafeText.Of($"  {e.Address}") }));
     }
 
     private static Grid Events(IReadOnlyList<VolumeEvent> events, DateTimeOffset now)

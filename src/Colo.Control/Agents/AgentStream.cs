@@ -63,7 +63,7 @@ internal sealed class AgentStream : IAsyncDisposable
     {
         if (!await questions.WaitAsync(LongestTurn, token))
         {
-            return "it has not answered other questions yet";
+            return "too many status calls to it are pending";
         }
 
         try
@@ -152,7 +152,7 @@ internal sealed class AgentStream : IAsyncDisposable
             {
                 await end.CancelAsync();
                 await AbandonAsync(next);
-                return $"it has said nothing for {options.QuietBound.TotalSeconds:0.0} s";
+                return $"it has sent nothing for {options.QuietBound.TotalSeconds:0.0} s";
             }
 
             if (!await next)
@@ -184,7 +184,7 @@ internal sealed class AgentStream : IAsyncDisposable
             }
         }
 
-        return "a stream is tried again";
+        return "retrying the stream";
     }
 
     private void Arrive(WatchEvent change)

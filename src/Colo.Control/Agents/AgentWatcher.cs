@@ -60,7 +60,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
             End(node);
         }
 
-        Memory(node).Lose("nobody knows where it is");
+        Memory(node).Lose("its address is unknown");
         Announce(new AgentChange(node, null));
     }
 
@@ -85,7 +85,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
     public Contracts.Agent.AgentClient Client(string node) => feeds.TryGetValue(node, out AgentStream? watcher)
         ? watcher.Connection.Client
-        : throw new RpcException(new Status(StatusCode.Unavailable, $"nobody knows where the agent of {node} is"));
+        : throw new RpcException(new Status(StatusCode.Unavailable, $"the address of the agent of {node} is unknown"));
 
     public async ValueTask DisposeAsync()
     {

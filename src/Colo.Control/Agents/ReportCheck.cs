@@ -97,5 +97,5 @@ internal static class ReportCheck
     private static bool IsFraction(int nanoseconds) => nanoseconds is >= 0 and < 1_000_000_000;
 
     private static InvalidDataException Impossible(FieldDescriptor field, object value) =>
-        new(FormattableString.Invariant($"it reports {field.Name} {value}, which cannot be"));
+        new(FormattableString.Invariant($"it reports {field.Name} {value}, which is out of range"));
 }

@@ -81,7 +81,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         RecordChange change = await store.TryCreateAsync(WithId(record, seen), token);
         return change.Done
             ? ActionOutcome.Success($"record created: term {record.Term}, primary {record.Primary}, secondary {record.Secondary}") with { Written = change.Current }
-            : ActionOutcome.Failure("the record was created by somebody else");
+            : ActionOutcome.Failure("another process created the record");
     }
 
     private async Task<ActionOutcome> ReplaceAsync(VolumeAction.ReplaceRecord replace, VolumeObservation seen, CancellationToken token)
@@ -90,7 +90,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeRecord? current = await store.ReadAsync(token);
         if (current is null || current != expected)
         {
-            return ActionOutcome.Failure("the record has changed meanwhile; looking again");
+            return ActionOutcome.Failure("the record has changed; retrying");
         }
 
         RecordChange change = await store.TryReplaceAsync(current, WithId(replace.Next, seen), token);
@@ -101,7 +101,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             ? ActionOutcome.Failure("the API server drops status.recordId: install the CustomResourceDefinition of this version")
             : change.Done
             ? ActionOutcome.Success($"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
-            : ActionOutcome.Failure("the record has changed meanwhile; looking again");
+            : ActionOutcome.Failure("the record has changed; retrying");
     }
 
     /// <summary>If an older version wrote the record without its ID, the replicas still know it, and would refuse another one.</summary>
@@ -153,7 +153,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         Peer peer = await PeerAsync(action.SecondaryNode, seen, token);
         await Client(action.Node).AttachSecondaryAsync(
             new AttachSecondaryRequest { Volume = Ref(action.Term), Peer = peer, Resync = ModeOf(action.IsFull) }, Options(token));
-        return ActionOutcome.Success($"{action.Node} takes {action.SecondaryNode} in");
+        return ActionOutcome.Success($"{action.Node} attached {action.SecondaryNode}");
     }
 
     private static ResyncMode ModeOf(bool isFull) => isFull ? ResyncMode.Full : ResyncMode.Unspecified;
@@ -161,7 +161,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> DetachAsync(VolumeAction.DetachSecondary action, CancellationToken token)
     {
         await Client(action.Node).DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(action.Term) }, Options(token));
-        return ActionOutcome.Success($"{action.Node} has let go of its secondary");
+        return ActionOutcome.Success($"{action.Node} detached its secondary");
     }
 
     private async Task<ActionOutcome> ApplySettingsAsync(VolumeAction.ApplySettings action, CancellationToken token)

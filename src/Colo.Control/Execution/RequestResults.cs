@@ -60,7 +60,7 @@ internal static class RequestResults
 
     private static SettledRequest? Checkpoint(string name, VolumePlan plan, VolumeInput input) =>
         input.Intent.Checkpoint && input.Spec.EffectiveCheckpointInterval is null
-            ? new(RequestVerb.Checkpoint, false, $"{name} takes no checkpoints, because a failover gives its latest write. Set spec.checkpoint.interval to have them (0s: only when asked for)")
+            ? new(RequestVerb.Checkpoint, false, $"{name} takes no checkpoints, because a failover gives its latest write. Set spec.checkpoint.interval to have them (0s: only on request)")
         : input.Intent.Checkpoint && !plan.IsInSync
             ? new(RequestVerb.Checkpoint, false, $"{name} is {plan.Phase}: {plan.Message}")
             : null;

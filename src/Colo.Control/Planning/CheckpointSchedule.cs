@@ -17,7 +17,7 @@ public static class CheckpointSchedule
         TimeSpan? interval = spec.EffectiveCheckpointInterval;
         if (asked && interval is not null)
         {
-            return "asked for";
+            return "requested";
         }
 
         if (interval is not null && IsFirst(primary, secondary) && primary.SinceCheckpoint >= ShortestGap)

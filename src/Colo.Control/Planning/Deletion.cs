@@ -58,6 +58,6 @@ internal static class Deletion
         string waiting = progress.Waiting.Any() ? $"{string.Join(", ", progress.Waiting)} still holds a replica"
             : actions > 0 ? "being deleted"
             : "nothing is left";
-        return progress.GivenUp.Any() ? $"{waiting}; given up: {string.Join(", ", progress.GivenUp)}, whose files stay where they are" : waiting;
+        return progress.GivenUp.Any() ? $"{waiting}; skipped {string.Join(", ", progress.GivenUp)}, whose files are not deleted" : waiting;
     }
 }

@@ -36,7 +36,7 @@ public static class FailoverPolicy
     {
         FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete);
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
-            ? may with { Verdict = FailoverVerdict.Refused, Reason = "spec.failover.policy is Manual: a person has to request the failover (`kubectl colo failover`, or `coloctl local failover`)" }
+            ? may with { Verdict = FailoverVerdict.Refused, Reason = "spec.failover.policy is Manual: run the `failover` command" }
             : may;
     }
 
@@ -71,7 +71,7 @@ public static class FailoverPolicy
         }
 
         bool isInSync = isRecorded && record.SecondaryState == SecondaryState.InSync;
-        string reason = isInSync ? $"the record calls {record.Secondary} in sync; if its disk holds older content all the same, the newer writes are lost"
+        string reason = isInSync ? $"the record calls {record.Secondary} in sync; if its disk holds older content anyway, the newer writes are lost"
             : isRecorded ? $"{record.Secondary} is {record.SecondaryState} and misses writes that {record.Primary} acknowledged{UnreachableRisk(primary)}"
             : $"{successor!.Node} holds an older copy, and may miss writes that {record.Primary} acknowledged{UnreachableRisk(primary)}";
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };

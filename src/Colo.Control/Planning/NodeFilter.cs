@@ -68,7 +68,7 @@ internal sealed class NodeFilter
 
         if (node.FreeVolumes <= 0)
         {
-            return "its agent holds as many copies as it may (--max-volumes)";
+            return "its agent has reached its limit of replicas (--max-volumes)";
         }
 
         if (!node.Pools.TryGetValue(spec.StoragePool, out PoolFacts? pool))

@@ -64,7 +64,7 @@ public static class Placement
         List<NodeFacts> usable = [.. nodes.Where(n => n.Name != primary && n.Name != leaving && filter.Admits(n, spec))];
         return BestSecondary(uid, spec, serving, usable)?.Name
             ?? throw new PlacementException(Text(
-                $"a place for the second copy beside {primary} is needed", spec, filter, [.. usable, serving],
+                $"a node other than {primary} is needed for the secondary", spec, filter, [.. usable, serving],
                 nodes.Count(n => n.Name != primary && n.Name != leaving)));
     }
 

@@ -10,7 +10,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
     {
         if (input.Intent.SwitchOverTo is { } asked)
         {
-            return new(asked, true, "asked for");
+            return new(asked, true, "requested");
         }
 
         if (record.Secondary.Length == 0 || !MayServe(input, record.Secondary))

@@ -42,11 +42,11 @@ internal static class Rebuild
         }
 
         return Replacement.IsAttached(primary) || record.SecondaryState == SecondaryState.InSync
-            ? new(RebuildStep.Detach, $"{primary.Node} detaches {node}, whose copy is to be filled again")
+            ? new(RebuildStep.Detach, $"{primary.Node} detaches {node} for a full resync")
             : secondary.State == ReplicaState.Faulted
-            ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is filled")
+            ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is created")
             : !Descends(primary, secondary)
-            ? new(RebuildStep.SetAside, $"{node}'s copy has content that {primary.Node} does not know. It is set aside, and a new one is filled")
+            ? new(RebuildStep.SetAside, $"{node}'s copy has content that {primary.Node} does not know. It is set aside, and a new one is created")
             : new(RebuildStep.Fill, $"everything is copied to {node} again. Until that ends, only {primary.Node} has a complete copy");
     }
 

@@ -33,7 +33,7 @@ public static class Switchover
         {
             return primary.IsPrimaryOf(record.Term) && primary.Serves
                 ? new(SwitchoverStep.Done, $"{target} serves under term {record.Term}")
-                : new(SwitchoverStep.Promote, $"{target} is to serve under term {record.Term}");
+                : new(SwitchoverStep.Promote, $"{target} is being promoted under term {record.Term}");
         }
 
         if (secondary is null || record.Secondary != target)

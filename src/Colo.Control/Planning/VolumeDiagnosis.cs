@@ -157,7 +157,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         {
             return Replacement.Target(input, record, out string refusal) is { } target
                 ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
-                : this with { ReplacementRefusal = $"; {reason}, and there is no other place: {refusal}", ReplacementReason = reason };
+                : this with { ReplacementRefusal = $"; {reason}, and no other node fits: {refusal}", ReplacementReason = reason };
         }
 
         if (input.Intent.Resync is not { } node || State == VolumeState.Committing)

@@ -39,7 +39,7 @@ public static class VolumePlanner
             VolumeState.PrimarySuspect => Wait(state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
             VolumeState.Promoting when primary.State == ReplicaState.Prepared && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
                 Wait(state, $"{primary.Node} no longer holds its last checkpoint; with spec.failover.recoveryPoint LatestWrite its disk is taken as it is", IdleRecheck),
-            VolumeState.Promoting => Act(state, $"{primary.Node} is to serve under term {record.Term}",
+            VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, PromotionPoint(input, primary))]),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
             VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} waits for the arbiter", BusyRecheck),
@@ -56,8 +56,8 @@ public static class VolumePlanner
             VolumeState.Committing when primary.State == ReplicaState.FailoverFailed => Wait(state,
                 $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It tries again until the disk takes the writes", IdleRecheck),
             VolumeState.Committing => Wait(state, $"{primary.Node} commits its buffer; it serves meanwhile", IdleRecheck),
-            VolumeState.Unattached => Act(state, $"{primary.Node} has not joined {secondary!.Node} yet{Refusal(primary)}", Connect(record, primary, startSecondary: false)),
-            VolumeState.Syncing => Wait(state, $"{secondary!.Node} is being filled{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
+            VolumeState.Unattached => Act(state, $"{primary.Node} has not attached {secondary!.Node} yet{Refusal(primary)}", Connect(record, primary, startSecondary: false)),
+            VolumeState.Syncing => Wait(state, $"{secondary!.Node} is being resynced{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
             VolumeState.LinkBroken => Wait(state, $"{primary.Node} has lost its connection to {secondary!.Node}", BusyRecheck),
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
@@ -147,7 +147,7 @@ public static class VolumePlanner
         bool byRequest = asked is { Verdict: FailoverVerdict.Allowed };
         ObservedReplica successor = (byRequest ? asked!.Successor : null) ?? secondary!;
         RecoveryPoint point = byRequest ? asked!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
-        string reason = byRequest ? $"failover asked for; {asked!.Reason}" : $"{diagnosis.Verdict.Reason}; {successor.Node} is in sync";
+        string reason = byRequest ? $"failover requested; {asked!.Reason}" : $"{diagnosis.Verdict.Reason}; {successor.Node} is in sync";
         return Act(VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
             IfRefused = OpenAgain(input, diagnosis),
@@ -249,11 +249,11 @@ public static class VolumePlanner
 
     private static string Percent(ObservedReplica primary) => primary.ResyncRatio is { } ratio ? $" ({ratio * 100:0} %)" : "";
 
-    private static string Refusal(ObservedReplica primary) => primary.AttachFailure.Length > 0 ? $"; last: {primary.AttachFailure}" : "";
+    private static string Refusal(ObservedReplica primary) => primary.AttachFailure.Length > 0 ? $"; last error: {primary.AttachFailure}" : "";
 
     private static string Obstacle(ObservedReplica primary) => primary.ResyncObstacle.Length > 0 ? $". {primary.ResyncObstacle}" : "";
 
-    private static string Older(ObservedReplica secondary) => secondary.HoldsOlder ? "; until then it keeps what it held before" : "";
+    private static string Older(ObservedReplica secondary) => secondary.HoldsOlder ? "; until then it keeps its previous content" : "";
 
     private static VolumePlan Act(VolumeState state, string message, params VolumeAction[] actions) =>
         new(state, actions, message, BusyRecheck);

@@ -68,8 +68,6 @@ public sealed class ClusterWatch : IDisposable
 
     public Resource<ReplicatedVolume>? Volume(ObjectKey key) => volumes.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
-    public ObjectKey? VolumeOfUid(string uid) => index.OfUid(uid);
-
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
     /// <summary>The names of all nodes that ever had a Lease here, for finalizers that carry a shortened name.</summary>

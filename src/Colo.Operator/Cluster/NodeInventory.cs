@@ -51,7 +51,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         lock (guard)
         {
             string[] nodes = [.. names.Where(n => !Reports(n, uid))];
-            if (nodes.Any(n => promises.Remove((n, uid))))
+            if (nodes.Count(n => promises.Remove((n, uid))) > 0)
             {
                 // The volume may have grown since.
                 latest = null;

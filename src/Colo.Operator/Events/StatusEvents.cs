@@ -65,7 +65,7 @@ public static class StatusEvents
         bool isNow = Holds(now, ConditionType.Resyncing);
         if (!was && isNow)
         {
-            yield return new(EventReason.ResyncStarted, $"{now.CurrentPrimary} fills {now.CurrentSecondary}");
+            yield return new(EventReason.ResyncStarted, $"{now.CurrentPrimary} resyncs {now.CurrentSecondary}");
         }
         else if (was && !isNow && now.SecondaryState == SecondaryState.InSync)
         {
@@ -91,9 +91,11 @@ public static class StatusEvents
             yield return new(EventReason.AgentUnreachable, unreachable.Message, IsWarning: true);
         }
 
-        if (Condition(now, ConditionType.SpecApplied) is { Status: "False" } refused && Condition(before, ConditionType.SpecApplied)?.Status != "False")
+        if (Condition(now, ConditionType.SpecApplied) is { Status: "False" } unapplied
+            && Condition(before, ConditionType.SpecApplied)?.Reason != unapplied.Reason)
         {
-            yield return new(EventReason.InvalidSpec, refused.Message, IsWarning: true);
+            // The Event has the condition's reason, such as InvalidSpec or NoPlacement.
+            yield return new(unapplied.Reason, unapplied.Message, IsWarning: true);
         }
 
         if (!Holds(before, ConditionType.BufferFull) && Condition(now, ConditionType.BufferFull) is { Status: "True" } full)

@@ -13,5 +13,5 @@ internal sealed class VolumeEventSender(EventRecorder recorder)
     /// <summary>An object that cannot be read as a volume at all.</summary>
     public void Unreadable(UnreadableObject volume) => recorder.Record(
         ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
-        $"nothing is done for this volume: {volume.Reason}");
+        $"the operator cannot read this volume: {volume.Reason}");
 }

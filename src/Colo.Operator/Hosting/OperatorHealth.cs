@@ -9,5 +9,5 @@ internal sealed class OperatorHealth(ClusterWatch cluster, LeaderElection electi
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
         Task.FromResult(cluster.Heard.IsCompletedSuccessfully
             ? HealthCheckResult.Healthy(election.IsLeader ? "leads" : "stands by")
-            : HealthCheckResult.Unhealthy("the cluster was not seen yet"));
+            : HealthCheckResult.Unhealthy("the caches have not synced yet"));
 }

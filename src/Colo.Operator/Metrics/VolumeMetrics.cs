@@ -31,7 +31,7 @@ internal sealed class VolumeMetrics
         switchovers = make.CreateCounter("colo_switchover_total", "planned changes of primary that were completed", VolumeLabels);
         failedFailovers = make.CreateCounter("colo_failover_failed_total", "attempts of a failover that failed", VolumeLabels);
         durations = make.CreateHistogram(
-            "colo_failover_duration_seconds", "from the last word of the former primary to the service of the new one",
+            "colo_failover_duration_seconds", "time from the former primary's last heartbeat until the new one serves",
             new HistogramConfiguration { Buckets = [1, 2, 3, 3.5, 4, 4.5, 5, 6, 8, 10, 15, 30, 60] });
         agents = make.CreateGauge("colo_operator_agents", "agents by state", "state");
         registry.AddBeforeCollectCallback(() => Count(watcher));

@@ -12,47 +12,50 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("NAME", "the operator's own namespace, with its Lease and the agents' (required)", PodVariable = "POD_NAMESPACE")]
     public string Namespace { get; init; } = "";
 
-    [Option("NAMES", "namespaces whose volumes are managed, separated by commas; otherwise all")]
+    [Option("NAMES", "comma-separated namespaces to manage (default: all)")]
     public IReadOnlyList<string> WatchNamespaces { get; init; } = [];
 
-    [Option("FILE", "how to reach the Kubernetes API; otherwise with the pod's service account")]
+    [Option("FILE", "kubeconfig file (default: the pod's service account)")]
     public string? Kubeconfig { get; init; }
 
-    [Option("IP:PORT", "/metrics, /healthz and /readyz (plain HTTP)")]
+    [Option("IP:PORT", "listen address for /metrics, /healthz and /readyz (plain HTTP)")]
     public IPEndPoint MetricsListen { get; init; } = new(IPAddress.Any, 8080);
 
-    [Option("true|false", "false only if there is never a second operator")]
+    [Option("true|false", "use leader election; disable it only if there is never a second operator")]
     public bool LeaderElect { get; init; } = true;
 
     /// <summary>Short: a node's death may take the operator along with a primary.</summary>
-    [Option("TIME", "a leader that is silent for so long is replaced", Least = "2s", Most = "5m")]
+    [Option("TIME", "duration of the leader's Lease", Least = "2s", Most = "5m")]
     public TimeSpan LeaderLease { get; init; } = TimeSpan.FromSeconds(6);
 
-    [Option("NAME[@NODE]", "this operator's name in the leader's Lease; otherwise the host's name and a random part. With its node, a standby need not wait for the Lease if that node died", Name = "identity")]
+    [Option(
+        "NAME[@NODE]",
+        "name in the leader's Lease (default: host name and a random suffix). With @NODE, a standby takes over sooner if that node fails",
+        Name = "identity")]
     public string GivenIdentity { get; init; } = "";
 
-    [Option("N", "volumes that are worked on at the same time", Least = "1", Most = "1024")]
+    [Option("N", "maximum number of concurrent reconciles", Least = "1", Most = "1024")]
     public int Workers { get; init; } = 32;
 
     [Option("TIME", "how long a deletion waits for a node that does not answer", Most = "720h")]
     public TimeSpan DeletionGrace { get; init; } = TimeSpan.FromMinutes(5);
 
-    [Option("true|false", "disks over TCP too; all agents then need --guest-listen")]
+    [Option("true|false", "also serve disks over TCP; all agents then need --guest-listen")]
     public bool GuestTcp { get; init; }
 
     [OptionGroup("tls-")]
     public TlsOptions Tls { get; init; } = new();
 
-    [Option("FILE", "certificate of the authority that signs a certificate for each node's agent (PEM)")]
+    [Option("FILE", "CA certificate for signing agent certificates (PEM)")]
     public string SigningCertificateFile { get; init; } = "";
 
-    [Option("FILE", "its key (PEM)")]
+    [Option("FILE", "private key of that CA (PEM)")]
     public string SigningKeyFile { get; init; } = "";
 
     [Option("NAME", "service account whose pods are agents")]
     public string AgentServiceAccount { get; init; } = "colo-operator-agent";
 
-    [Option($"{ProgramLog.Text}|{ProgramLog.Json}", "form of the log")]
+    [Option($"{ProgramLog.Text}|{ProgramLog.Json}", "log format")]
     public string LogFormat { get; init; } = ProgramLog.Text;
 
     /// <summary>Unique among all operators that live at the same time.</summary>

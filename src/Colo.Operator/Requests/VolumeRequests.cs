@@ -108,8 +108,8 @@ public sealed record VolumeRequests
             if (isOld && !taken.Contains($"{key}={value} {at}"))
             {
                 unreadable.Add(new(name, RequestOutcome.Refused,
-                    $"expired: it was made at {at}, and it is {now:O} now. A request that is not taken up within "
-                    + $"{VolumeIntent.RequestLifetime.TotalSeconds:0} s is not carried out; make it again if it is still wanted, and check the clock where it was made"));
+                    $"expired: it was made at {at}, and it is {now:O} now. A request must start within "
+                    + $"{VolumeIntent.RequestLifetime.TotalSeconds:0} s. Check the client's clock, then repeat the request"));
                 return null;
             }
 

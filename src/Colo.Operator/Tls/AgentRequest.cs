@@ -33,12 +33,12 @@ internal sealed class AgentRequest
     {
         if (spec.Username != account)
         {
-            return (null, $"it is of {spec.Username}; certificates of agents are for {account}");
+            return (null, $"it was requested by {spec.Username}; certificates of agents are for {account}");
         }
 
         if (PodOf(spec) is not { } pod || Single(spec, PodUid) is not { } uid)
         {
-            return (null, "the token that asked is not bound to a pod, so nobody can tell for which node it asks");
+            return (null, "the token is not bound to a pod, so its node is unknown");
         }
 
         if (spec.Usages is null || spec.Usages.Except(AgentCertificates.Usages, StringComparer.Ordinal).Any())
@@ -76,7 +76,7 @@ internal sealed class AgentRequest
 
         if (pod.Spec?.ServiceAccountName != account || string.IsNullOrEmpty(pod.Spec.NodeName))
         {
-            return $"the pod {Pod} is none of an agent on a node";
+            return $"the pod {Pod} is not an agent on a node";
         }
 
         string needed = AgentCertificates.NameOf(pod.Spec.NodeName);

@@ -80,8 +80,9 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             {
                 events.Send(session.Volume, new(
                     EventReason.AgentOutdated,
-                    $"the agent of {node.Node} (version {(status.Version.Length > 0 ? status.Version : "unknown")}) speaks level {Math.Max(1, status.ApiLevel)} of the "
-                    + $"agents' interface and this operator {AgentApiLevel.Current}: it is asked each second instead of followed; upgrade the agents",
+                    $"the agent of {node.Node} (version {(status.Version.Length > 0 ? status.Version : "unknown")}) "
+                    + $"has API level {Math.Max(1, status.ApiLevel)}, and this operator has level {AgentApiLevel.Current}. "
+                    + "The operator polls it every second. Upgrade the agents",
                     IsWarning: true));
             }
         }
@@ -99,7 +100,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             {
                 events.Send(session.Volume, new(
                     EventReason.StaleReplicaRefused,
-                    $"{node} still holds a replica of an earlier volume of this name (uid {other.Uid}); it is left alone",
+                    $"{node} still holds a replica of an earlier volume of this name (uid {other.Uid}); it is not used or deleted",
                     IsWarning: true));
             }
         }

@@ -70,8 +70,8 @@ internal sealed class FinalizerManager(IKubernetes api, VolumeEventSender events
     private void ReportLeftover(Resource<ReplicatedVolume> volume, string node, VolumeOutcome outcome)
     {
         TimeSpan silent = outcome.Seen.Agents.GetValueOrDefault(node)?.SilentFor ?? TimeSpan.Zero;
-        string left = $"{node} has not answered for {silent.TotalSeconds:0} s; when it comes back it still holds the replica {volume.Uid} in its pool "
-            + $"{volume.Value.Spec.StoragePool}, and nobody deletes it unasked: remove the directory {volume.Uid} of that pool, then restart the agent there";
+        string left = $"{node} has not answered for {silent.TotalSeconds:0} s. Its replica stays in pool {volume.Value.Spec.StoragePool}. "
+            + $"When the node is back, remove the directory {volume.Uid} of that pool, then restart its agent";
         log.ReplicaLeftBehind(volume.Key.ToString(), node, left);
         events.Send(volume, new(EventReason.ReplicaLeftBehind, left, IsWarning: true));
     }

@@ -46,11 +46,22 @@ public sealed class StatusViewTests
         Render(Report(Status() with { Endpoint = null })).ShouldContain("no primary serves");
     }
 
+    [Fact]
+    public void Only_an_address_exceeds_80_columns_and_it_is_not_broken()
+    {
+        string uri = "nbd+unix:///e?socket=/" + new string('d', 90);
+        string message = string.Join(' ', Enumerable.Repeat("word", 40));
+
+        string text = Render(Report(Status() with { Message = message, Endpoint = new VolumeEndpoint { Uri = uri } }));
+
+        text.Split('\n').Where(l => l.Length > 80).ShouldHaveSingleItem().TrimStart().ShouldBe(uri);
+    }
+
     private static string Render(VolumeReport report)
     {
         using StringWriter writer = new();
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new AnsiConsoleOutput(writer), Ansi = AnsiSupport.No });
-        console.Profile.Width = 160;
+        console.Profile.Width = 80;
         StatusView.Render(console, report, Now);
         return writer.ToString();
     }

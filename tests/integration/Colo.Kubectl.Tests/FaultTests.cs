@@ -91,7 +91,7 @@ public sealed class FaultTests(ColoCluster cluster)
 
         ToolResult unanswered = await editor.RunAsync("checkpoint", "db", "--timeout", "1s");
         unanswered.ExitCode.ShouldBe(3);
-        unanswered.Error.ShouldContain("whether an operator runs cannot be told: no access to Leases");
+        unanswered.Error.ShouldContain("whether an operator runs is unknown: no access to Leases");
     }
 
     [Fact]

@@ -57,7 +57,7 @@ public sealed class OwnServerTests
         ToolResult none = await coloctl.RunAsync("checkpoint", "db", "--timeout", "1s");
         none.ExitCode.ShouldBe(4);
         none.Error.ShouldContain("checkpoint of default/db: no outcome within 1s; no operator runs in this cluster (there is no Lease colo-operator)");
-        none.Error.ShouldContain("it is withdrawn at once by: kubectl annotate -n default replicatedvolume db colo.dev/checkpoint-");
+        none.Error.ShouldContain("To cancel it: kubectl annotate -n default replicatedvolume db colo.dev/checkpoint-");
 
         await RenewAsync(server, second: 1);
         ToolResult dead = await coloctl.RunAsync("checkpoint", "db", "--timeout", "3s");
@@ -67,7 +67,7 @@ public sealed class OwnServerTests
         await RenewAsync(server, second: 2, leaseSeconds: 3600);
         ToolResult tooShort = await coloctl.RunAsync("checkpoint", "db", "--timeout", "1s");
         tooShort.ExitCode.ShouldBe(3);
-        tooShort.Error.ShouldContain("whether the operator runs cannot be told");
+        tooShort.Error.ShouldContain("whether the operator runs is unknown");
 
         Task<ToolResult> asking = coloctl.RunAsync("checkpoint", "db", "--timeout", "10s");
         for (int second = 3; !asking.IsCompleted; second++)

@@ -83,7 +83,7 @@ public sealed class RequestTests(ColoCluster cluster)
         ToolResult result = await asking;
 
         result.ExitCode.ShouldBe(1);
-        result.Error.ShouldContain("was taken up, and the status does not say what came of it");
+        result.Error.ShouldContain("was accepted, but its result is unknown");
     }
 
     [Fact]
@@ -133,7 +133,7 @@ public sealed class RequestTests(ColoCluster cluster)
         ToolResult result = await coloctl.RunAsync("switchover", "db", "--wait=false");
 
         result.ExitCode.ShouldBe(0);
-        result.Output.ShouldBe($"switchover of {coloctl.Namespace}/db is asked for\n");
+        result.Output.ShouldBe($"switchover of {coloctl.Namespace}/db is requested\n");
         (await cluster.AnnotationsAsync(coloctl.Namespace, "db"))["colo.dev/switchover"]!.GetValue<string>().ShouldBe("node-b");
     }
 
@@ -176,6 +176,6 @@ public sealed class RequestTests(ColoCluster cluster)
         ToolResult result = await asking;
 
         result.ExitCode.ShouldBe(1);
-        result.Error.ShouldContain("another checkpoint was asked for meanwhile");
+        result.Error.ShouldContain("another checkpoint was requested meanwhile");
     }
 }

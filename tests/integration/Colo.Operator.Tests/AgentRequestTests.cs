@@ -48,8 +48,8 @@ public sealed class AgentRequestTests : IDisposable
     {
         V1Pod other = PodOn("n1");
         other.Spec.ServiceAccountName = "default";
-        RefusalOf(Asked("n1.colo-agent"), other)!.ShouldContain("none of an agent on a node");
-        RefusalOf(Asked("n1.colo-agent"), PodOn(""))!.ShouldContain("none of an agent on a node");
+        RefusalOf(Asked("n1.colo-agent"), other)!.ShouldContain("not an agent on a node");
+        RefusalOf(Asked("n1.colo-agent"), PodOn(""))!.ShouldContain("not an agent on a node");
     }
 
     [Fact]

@@ -164,7 +164,7 @@ public sealed class AgentWatcherTests
     [InlineData("empty volumes", "the agent reports more than 4096 volumes")]
     [InlineData("volume after volume", "it reports volumes of more than 8 MiB")]
     [InlineData("a long uid", "it reports a volume whose uid has 64 characters")]
-    [InlineData("a negative number", "it reports buffered_bytes -1, which cannot be")]
+    [InlineData("a negative number", "it reports buffered_bytes -1, which is out of range")]
     public async Task An_agent_that_reports_too_much_counts_as_unreachable_and_the_others_do_not_notice(string what, string words)
     {
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);

@@ -43,6 +43,17 @@ public sealed class CheckpointTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
+    [Fact]
+    public async Task A_volume_without_checkpoints_has_no_checkpoint_age()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+
+        // The initial resync ends with a checkpoint. Its age would grow forever.
+        VolumeOutcome outcome = await volume.UntilProtectedAsync();
+
+        outcome.Status.Checkpoint.ShouldNotBeNull().LastTime.ShouldBeNull();
+    }
+
     private static void ChangeToColo(VolumeFixture volume) => volume.Volume = volume.Volume with
     {
         Spec = volume.Volume.Spec with { Mode = VolumeMode.Colo, Checkpoint = new CheckpointSpec { Interval = Duration.FromSeconds(3600) } },

@@ -18,7 +18,7 @@ public sealed class ChangesOfCopiesTests
 
         Plan([A, B, C], stale, alone, Given.Silent("node-b", 599)).Actions.ShouldBeEmpty();
         Plan([A, B, C], stale, alone, Given.Silent("node-b", 600)).Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Secondary.ShouldBe("node-c");
-        Plan([A, B], stale, alone, Given.Silent("node-b", 600)).Message.ShouldContain("there is no other place");
+        Plan([A, B], stale, alone, Given.Silent("node-b", 600)).Message.ShouldContain("no other node fits");
     }
 
     [Fact]

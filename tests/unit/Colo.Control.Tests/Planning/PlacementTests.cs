@@ -48,7 +48,7 @@ public sealed class PlacementTests
             Ssd("h") with { Pools = Pool(Gigabyte, healthy: false) }, Ssd("i"), Ssd("j") with { FreeVolumes = 0 });
 
         text.ShouldContain("of 10 nodes 9 cannot be used");
-        text.ShouldContain("j: its agent holds as many copies as it may");
+        text.ShouldContain("j: its agent has reached its limit of replicas");
         text.ShouldContain("a, b: without disk=ssd of placement.nodeSelector");
         text.ShouldContain("c: cordoned");
         text.ShouldContain("d: its agent does not answer");
