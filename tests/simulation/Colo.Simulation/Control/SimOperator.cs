@@ -48,8 +48,10 @@ internal sealed class SimOperator
         {
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
-            VolumeOutcome result =
-                await reconciler.ReconcileAsync(new ReconcileRequest(volume, intent) { Candidates = world.Candidates }, CancellationToken.None);
+            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates };
+            VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
+            ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
+            VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
             volume = volume with { Status = result.Status };
             if (result.Plan is { } plan)
             {
