@@ -37,7 +37,7 @@ public class KillTests
         await pair.B.StartAsync();
         await pair.A.StartAsync();
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x22, "1M", "1M");
-        pair.A.Log.ShouldContain("resync None");
+        await pair.A.LoggedAsync("resync None");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
         await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x22, "1M", "1M");
     }
@@ -141,7 +141,7 @@ public class KillTests
         await writer.WaitForFailureAsync();
         ToolResult write = await Guest.IoAsync(pair.A.GuestUri(uid), "write -P 9 0 4k");
         (write.Output + write.Error).ShouldContain("failed");
-        pair.A.Log.ShouldContain("the record names");
+        await pair.A.LoggedAsync("the record names");
     }
 
     [Fact]

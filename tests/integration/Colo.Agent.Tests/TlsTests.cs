@@ -123,11 +123,11 @@ public sealed class TlsTests : IDisposable
         refused.Status.Detail.ShouldContain("TLS");
         Stopwatch.GetElapsedTime(start).ShouldBeLessThan(TimeSpan.FromSeconds(60));
         (await a.StatusAsync("v")).AttachFailure.ShouldContain("TLS");
-        a.Log.ShouldContain("the certificate of");
+        await a.LoggedAsync("the certificate of");
         (await a.ScrapeAsync()).ShouldContain("""colo_tls_refused_total{node="a",where="to-secondary"} 1""");
         if (expired)
         {
-            b.Log.ShouldContain("certificate CN=colo-agent expired at");
+            await b.LoggedAsync("certificate CN=colo-agent expired at");
         }
 
         // A bad certificate does not affect the guest.

@@ -36,7 +36,7 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         await Guest.ExpectEqualAsync(A.DiskPath(uid), Pair.B.DiskPath(uid));
         await Guest.ExpectDiskAsync(Pair.B.DiskPath(uid), 0x61, "8M", "4M");
         (await A.ScrapeAsync()).ShouldContain($"colo_verify_different_bytes_total{{volume=\"{uid}\",namespace=\"test\",node=\"a\"}} {3 * BlockBytes}");
-        A.Log.ShouldContain($"the first at offset {9 << 20}");
+        await A.LoggedAsync($"the first at offset {9 << 20}");
 
         (await VerifyAsync(uid, "second")).DifferentBytes.ShouldBe(0);
         (await A.StatusAsync(uid)).SecondaryState.ShouldBe(SecondaryState.InSync);

@@ -207,6 +207,9 @@ public sealed class AgentUnderTest : IAsyncDisposable
         return await http.GetStringAsync($"http://{MetricsAddress}/metrics");
     }
 
+    /// <summary>Waits for a log line. The agent may write it after it has answered the call.</summary>
+    public Task LoggedAsync(string text) => Eventually.TrueAsync(() => Log.Contains(text, StringComparison.Ordinal), $"the log has '{text}'");
+
     public string DiskPath(string uid) => Path.Combine(PoolDirectory, uid, "disk.raw");
 
     public string GuestSocket(string uid) => Path.Combine(commandLine.SocketDirectory, uid + ".sock");

@@ -7,7 +7,7 @@ public sealed class TempDirectory : IDisposable
     public TempDirectory(bool onTmpfs = false)
     {
         string root = onTmpfs && Directory.Exists("/dev/shm") ? "/dev/shm" : System.IO.Path.GetTempPath();
-        Path = Directory.CreateDirectory(System.IO.Path.Combine(root, "colo-" + Guid.NewGuid().ToString("N")[..12])).FullName;
+        Path = Directory.CreateDirectory(System.IO.Path.Combine(root, "colo-" + Guid.NewGuid().ToString("N")[..8])).FullName;
     }
 
     public string Path { get; }
