@@ -86,7 +86,9 @@ public sealed class AgentUnderTest : IAsyncDisposable
     public static async Task<AgentUnderTest> StartUnderAsync(
         string[] launcher, string node, string root, string arbiter, params string[] extra)
     {
-        AgentUnderTest agent = new(node, Path.Combine(root, node), extra) { ArbiterDirectory = arbiter, Launcher = launcher };
+        // "node-a" gets the directory "a", because the path of the socket directory may have only 31 characters.
+        string directory = Path.Combine(root, node.Split('-')[^1]);
+        AgentUnderTest agent = new(node, directory, extra) { ArbiterDirectory = arbiter, Launcher = launcher };
         try
         {
             await agent.StartAsync();
