@@ -1,6 +1,6 @@
 namespace Colo.Cli;
 
-/// <summary>What the shell is told. Documented in the help of `coloctl` and `coloctl local`.</summary>
+/// <summary>Documented in the help of `coloctl` and `coloctl local`.</summary>
 public static class ExitCode
 {
     public const int Ok = 0;
@@ -21,7 +21,7 @@ public static class ExitCode
     public const int Different = 5;
 }
 
-/// <summary>An outcome that a person should read as it is: no stack, one line, an exit code.</summary>
+/// <summary>An error that is printed without a stack trace and sets the exit code.</summary>
 public sealed class CommandException(int code, string message) : Exception(message)
 {
     public int Code { get; } = code;

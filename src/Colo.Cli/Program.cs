@@ -39,7 +39,7 @@ try
     {
         EnableDefaultExceptionHandler = false,
 
-        // After Ctrl-C: the screen is given back and open watches end, which takes a moment on a machine without time to spare.
+        // After Ctrl-C, restoring the screen and closing watches can be slow on a busy machine.
         ProcessTerminationTimeout = TimeSpan.FromSeconds(10),
     });
 }

@@ -1,9 +1,6 @@
 namespace Colo.Operator;
 
-/// <summary>
-/// The operator's log as an interface. Event ids: 2000 process and configuration, 2100 agents, 2200 volumes, 2300 requests. Information is
-/// what a person on duty would act on.
-/// </summary>
+/// <summary>Stable event IDs: 2000 process and configuration, 2100 agents, 2200 volumes, 2300 requests.</summary>
 internal static partial class OperatorLog
 {
     [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads; it manages the volumes of {Namespaces}")]

@@ -25,7 +25,7 @@ internal sealed class ClusterConnection : IDisposable
     /// <summary>Null inside a pod, where there is no kubeconfig.</summary>
     public string? Context { get; }
 
-    /// <summary>The one asked for, else the context's, else default.</summary>
+    /// <summary>From --namespace, then from the context, then "default".</summary>
     public string Namespace { get; }
 
     /// <summary>Bound of each call.</summary>
@@ -73,7 +73,7 @@ internal sealed class ClusterConnection : IDisposable
             : throw new FileNotFoundException($"there is no {path}; give one with --kubeconfig or $KUBECONFIG");
     }
 
-    /// <summary>The first to name a cluster, user or context says what it is.</summary>
+    /// <summary>The first file that defines a cluster, user or context wins.</summary>
     private static K8SConfiguration Merged(FileInfo[] files)
     {
         K8SConfiguration[] each = [.. files.Select(f => KubernetesClientConfiguration.LoadKubeConfig(f))];

@@ -4,10 +4,10 @@ using k8s.Exceptions;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Says in one sentence why the cluster did not do what it was asked, and with which exit code that ends.</summary>
+/// <summary>Converts API errors to a one-line message and an exit code.</summary>
 internal static class ClusterFault
 {
-    /// <exception cref="CommandException">instead of whatever the cluster answered, or did not.</exception>
+    /// <exception cref="CommandException">The call failed.</exception>
     public static async Task<T> ExplainedAsync<T>(ClusterConnection cluster, Func<Task<T>> call)
     {
         try
@@ -38,7 +38,7 @@ internal static class ClusterFault
         _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}"),
     };
 
-    /// <summary>The server's words name user, verb, resource and namespace, behind a repetition of the resource.</summary>
+    /// <summary>Removes the prefix of the server's message, which only repeats the resource.</summary>
     private static string AfterForbidden(string message)
     {
         const string marker = "is forbidden: ";

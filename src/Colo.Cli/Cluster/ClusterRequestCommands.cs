@@ -5,7 +5,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>The commands that ask the operator to do something to one volume, and wait for what comes of it.</summary>
+/// <summary>Commands that submit a request to the operator and wait for its result.</summary>
 internal static class ClusterRequestCommands
 {
     private static readonly Argument<string> Volume = new("volume") { Description = "The volume's name", HelpName = "volume", CompletionSources = { VolumeNames.Complete } };
@@ -112,11 +112,11 @@ internal static class ClusterRequestCommands
         RequestStatus? outcome;
         try
         {
-            outcome = await new RequestOutcomeWatch(client, request, volume, Console.Error).UntilJudgedAsync(asked, limit.Token);
+            outcome = await new RequestOutcomeWatch(client, request, volume, Console.Error).WaitForResultAsync(asked, limit.Token);
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            throw new CommandException(ExitCode.Failed, $"{what} is still pending. To cancel it: {request.WithdrawnBy(volume)}");
+            throw new CommandException(ExitCode.Failed, $"{what} is still pending. To cancel it: {request.CancelCommand(volume)}");
         }
         catch (OperationCanceledException)
         {
@@ -145,10 +145,10 @@ internal static class ClusterRequestCommands
     private static async Task<CommandException> NoOutcomeAsync(
         string what, TimeSpan timeout, OperatorLease lease, VolumeRequest request, ClusterVolume volume, CancellationToken token)
     {
-        (bool? runs, string sentence) = await lease.JudgeAsync(token);
+        (bool? runs, string sentence) = await lease.EvaluateAsync(token);
         return new CommandException(
             runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
             $"{what}: no outcome within {new Duration(timeout)}; {sentence}. "
-            + $"The request expires if it does not start within a minute. To cancel it: {request.WithdrawnBy(volume)}");
+            + $"The request expires if it does not start within a minute. To cancel it: {request.CancelCommand(volume)}");
     }
 }

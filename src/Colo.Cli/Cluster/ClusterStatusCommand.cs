@@ -16,7 +16,7 @@ internal enum ClusterOutput
     Yaml,
 }
 
-/// <summary>`coloctl status`: a table of the volumes, or all there is to see of one.</summary>
+/// <summary>`coloctl status`: lists the volumes, or shows the details of one.</summary>
 internal static class ClusterStatusCommand
 {
     /// <summary>Ages change without the cluster saying anything.</summary>
@@ -73,7 +73,7 @@ internal static class ClusterStatusCommand
 
     private static async Task<int> WatchAsync(StatusQuery query, CancellationToken token)
     {
-        // Whatever is wrong is said before the screen is changed; afterwards a server that is away for a while is waited for.
+        // Report errors before switching screens. Later outages are retried.
         IReadOnlyList<ClusterVolume> first = await query.ReadAsync(token);
         ClusterVolume? one = query.Name is null ? null : first[0];
         Informer<JsonObject> informer = query.Client.Follow(one?.Namespace ?? query.Scope, one?.Name);
@@ -142,7 +142,7 @@ internal static class ClusterStatusCommand
         }
     }
 
-    /// <summary>Bookmarks come every minute, where nothing else does.</summary>
+    /// <summary>An idle watch still receives a bookmark every minute.</summary>
     private static string? SilenceOf(Informer<JsonObject> informer) => informer.SilentFor is { TotalSeconds: > 90 } silent
         ? $"the cluster has not answered for {Age.Span(silent)}; this status may be outdated"
         : null;

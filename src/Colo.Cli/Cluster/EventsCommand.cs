@@ -29,7 +29,7 @@ internal static class EventsCommand
         IReadOnlyList<ClusterEvent> events = await VolumeEventReader.ReadAsync(cluster, all ? null : cluster.Namespace, name, token);
         if (events.Count == 0)
         {
-            // A deleted volume has Events and no object; one that has neither is a slip of the pen.
+            // A deleted volume still has Events. Without Events or an object, the name is probably mistyped.
             if (name is not null)
             {
                 await VolumeLookup.FindAsync(new VolumeClient(cluster), name, all, token);

@@ -6,10 +6,7 @@ using k8s.Models;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>
-/// Tells whether an operator runs: its leader Lease was renewed between two looks. By our own clock: the times in the Lease are
-/// another machine's.
-/// </summary>
+/// <summary>Detects a running operator by reading its Lease twice, which does not depend on the operator's clock.</summary>
 internal sealed class OperatorLease
 {
     /// <summary>In the operator's own namespace, which we do not know.</summary>
@@ -28,16 +25,14 @@ internal sealed class OperatorLease
         this.first = first;
     }
 
-    /// <summary>The first look.</summary>
     public static async Task<OperatorLease> LookAsync(ClusterConnection cluster, CancellationToken token) =>
         new(cluster, await ReadAsync(cluster, token));
 
-    /// <summary>The second look.</summary>
-    /// <returns>Whether one runs (null: it cannot be told), and a sentence on it.</returns>
-    public async Task<(bool? Runs, string Sentence)> JudgeAsync(CancellationToken token)
+    /// <returns>Whether an operator runs (null: unknown), and a message.</returns>
+    public async Task<(bool? Runs, string Sentence)> EvaluateAsync(CancellationToken token)
     {
         IReadOnlyList<V1Lease>? now = await ReadAsync(cluster, token);
-        return Judge(first, now, Stopwatch.GetElapsedTime(firstAt));
+        return Evaluate(first, now, Stopwatch.GetElapsedTime(firstAt));
     }
 
     /// <summary>What a status must say first if no operator keeps it up to date. Null: an operator runs, or that cannot be known.</summary>
@@ -67,7 +62,7 @@ internal sealed class OperatorLease
 
     /// <param name="before">Null: they could not be read.</param>
     /// <param name="now">Likewise.</param>
-    internal static (bool? Runs, string Sentence) Judge(IReadOnlyList<V1Lease>? before, IReadOnlyList<V1Lease>? now, TimeSpan between)
+    internal static (bool? Runs, string Sentence) Evaluate(IReadOnlyList<V1Lease>? before, IReadOnlyList<V1Lease>? now, TimeSpan between)
     {
         if (before is null || now is null)
         {

@@ -6,40 +6,38 @@ using Colo.Kubernetes;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>How a request stands, by what is seen of its volume.</summary>
 internal enum RequestProgress
 {
-    /// <summary>Nobody took it up yet, or it is being worked on.</summary>
+    /// <summary>The request is waiting or running.</summary>
     Pending,
 
-    /// <summary>The annotation is gone and the status does not tell of it yet: it is written a moment later, or never.</summary>
+    /// <summary>The annotation is gone, but the status has no result yet.</summary>
     Taken,
 
     /// <summary>Fulfilled, refused or failed: status.lastRequest tells.</summary>
-    Judged,
+    Answered,
 
     /// <summary>A later request of the same kind took its place.</summary>
     Replaced,
 }
 
-/// <summary>Watches one volume until what was asked for has an outcome. Lost streams and servers that restart are waited out.</summary>
+/// <summary>Watches a volume until a request has a result. Retries if the watch fails.</summary>
 internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest request, ClusterVolume before, TextWriter progress)
 {
     /// <summary>The operator writes the annotation and the status in two steps.</summary>
     private static readonly TimeSpan BetweenTwoWrites = TimeSpan.FromSeconds(10);
 
-    /// <summary>Who may read the volume but not list or watch is served by reading it again and again.</summary>
+    /// <summary>For users who may get the volume, but not list or watch it.</summary>
     private static readonly TimeSpan PollWithoutWatch = TimeSpan.FromSeconds(2);
 
     private readonly string what = $"{request.Verb} of {before.Namespace}/{before.Name}";
     private long? takenAt;
-    private VolumePhase phaseTold = before.Status.Phase;
+    private VolumePhase printedPhase = before.Status.Phase;
 
     /// <param name="asked">The volume as the request left it.</param>
-    /// <param name="token">Ends the wait.</param>
-    /// <returns>Null: it was taken up, and nothing was said of what came of it.</returns>
+    /// <returns>Null: the annotation was removed without a result.</returns>
     /// <exception cref="CommandException">the volume is gone, or another request took the place of this one.</exception>
-    public async Task<RequestStatus?> UntilJudgedAsync(ClusterVolume asked, CancellationToken token)
+    public async Task<RequestStatus?> WaitForResultAsync(ClusterVolume asked, CancellationToken token)
     {
         Informer<JsonObject> informer = client.Follow(before.Namespace, before.Name);
         Channel<ClusterVolume?> states = Channel.CreateUnbounded<ClusterVolume?>();
@@ -51,7 +49,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
             while (true)
             {
                 (bool seen, ClusterVolume? volume) = await NextAsync(states.Reader, informer, token);
-                if (seen && volume?.IsAtLeastAsNewAs(asked) != false && Judge(volume) is { } outcome)
+                if (seen && volume?.IsAtLeastAsNewAs(asked) != false && Evaluate(volume) is { } outcome)
                 {
                     return outcome;
                 }
@@ -73,11 +71,11 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
     private async Task<(bool Seen, ClusterVolume? Volume)> NextAsync(
         ChannelReader<ClusterVolume?> states, Informer<JsonObject> informer, CancellationToken token)
     {
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(token);
-        patience.CancelAfter(PollWithoutWatch);
+        using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(token);
+        timeout.CancelAfter(PollWithoutWatch);
         try
         {
-            return (true, await states.ReadAsync(patience.Token));
+            return (true, await states.ReadAsync(timeout.Token));
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
@@ -107,32 +105,32 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
 
         RequestStatus? last = volume.Status.LastRequest;
         bool ofThis = last is not null && last.Verb == request.Verb && last != lastBefore;
-        return !ofThis ? RequestProgress.Taken : last!.Outcome == RequestOutcome.Accepted ? RequestProgress.Pending : RequestProgress.Judged;
+        return !ofThis ? RequestProgress.Taken : last!.Outcome == RequestOutcome.Accepted ? RequestProgress.Pending : RequestProgress.Answered;
     }
 
-    private RequestStatus? Judge(ClusterVolume? seen)
+    private RequestStatus? Evaluate(ClusterVolume? seen)
     {
         if (seen is null || seen.Uid != before.Uid)
         {
             throw new CommandException(ExitCode.Failed, $"{what}: the volume was deleted meanwhile");
         }
 
-        Tell(seen);
+        PrintPhase(seen);
         RequestProgress now = ProgressOf(request, before.Status.LastRequest, seen);
         takenAt = now == RequestProgress.Taken ? takenAt ?? Stopwatch.GetTimestamp() : null;
         return now switch
         {
-            RequestProgress.Judged => seen.Status.LastRequest,
+            RequestProgress.Answered => seen.Status.LastRequest,
             RequestProgress.Replaced => throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile; see status"),
             _ => null,
         };
     }
 
-    private void Tell(ClusterVolume seen)
+    private void PrintPhase(ClusterVolume seen)
     {
-        if (phaseTold != seen.Status.Phase)
+        if (printedPhase != seen.Status.Phase)
         {
-            phaseTold = seen.Status.Phase;
+            printedPhase = seen.Status.Phase;
             progress.WriteLine(Printable.Of($"{seen.Name}: {seen.Status.Phase}: {seen.Status.Message}"));
         }
     }

@@ -6,7 +6,6 @@ using Spectre.Console;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>What `status` was asked to show, and how to show it.</summary>
 internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNamespaces, ClusterOutput Output)
 {
     /// <summary>Null: all namespaces.</summary>

@@ -12,8 +12,6 @@ internal static class VerifyWatch
     /// <summary>The operator writes the status a moment after it has begun. If the agent dies in between, the status never shows this comparison.</summary>
     private static readonly TimeSpan AppearsWithin = TimeSpan.FromSeconds(60);
 
-    /// <param name="volume">Of which a verify was requested.</param>
-    /// <param name="id">Of the verify.</param>
     /// <param name="limit">Null: wait as long as it runs.</param>
     /// <exception cref="CommandException">It did not complete, or not within the limit.</exception>
     public static async Task<int> UntilEndedAsync(VolumeClient client, ClusterVolume volume, string id, TimeSpan? limit, CancellationToken token)

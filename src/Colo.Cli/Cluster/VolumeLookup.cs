@@ -1,9 +1,8 @@
 namespace Colo.Cli.Cluster;
 
-/// <summary>Finds the one volume that a person means, or says which there are.</summary>
+/// <summary>Finds a volume by name. The error lists the existing volumes.</summary>
 internal static class VolumeLookup
 {
-    /// <summary>More names than fit on a screen help nobody.</summary>
     private const int NamesShown = 20;
 
     /// <exception cref="CommandException">there is none, or there are several.</exception>
@@ -30,7 +29,7 @@ internal static class VolumeLookup
         return await client.FindAsync(client.Cluster.Namespace, name, token) ?? throw await MissingAsync(client, name, token);
     }
 
-    /// <summary>Tells of the ones there are, as far as this person may see them.</summary>
+    /// <summary>Builds an error that lists the volumes that the user may see.</summary>
     public static async Task<CommandException> MissingAsync(VolumeClient client, string name, CancellationToken token)
     {
         string @namespace = client.Cluster.Namespace;
@@ -53,7 +52,7 @@ internal static class VolumeLookup
                 return e;
             }
 
-            // Who may not see all namespaces may see this one.
+            // The user may still have access to this namespace.
         }
 
         try

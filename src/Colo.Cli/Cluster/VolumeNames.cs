@@ -6,8 +6,8 @@ namespace Colo.Cli.Cluster;
 /// <summary>Completes the name of a volume from the cluster that the command line names so far.</summary>
 internal static class VolumeNames
 {
-    /// <summary>Somebody waits at the prompt; --timeout says otherwise.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    /// <summary>Short, because the user waits at the prompt. --timeout overrides it.</summary>
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     public static IEnumerable<CompletionItem> Complete(CompletionContext context)
     {
@@ -19,9 +19,9 @@ internal static class VolumeNames
 
         try
         {
-            TimeSpan patience = context.ParseResult.GetValue(ClusterOptions.Timeout) is { } given ? given : Patience;
-            using ClusterConnection cluster = context.ParseResult.Connect(patience);
-            using CancellationTokenSource limit = new(patience);
+            TimeSpan timeout = context.ParseResult.GetValue(ClusterOptions.Timeout) is { } given ? given : DefaultTimeout;
+            using ClusterConnection cluster = context.ParseResult.Connect(timeout);
+            using CancellationTokenSource limit = new(timeout);
             string? @namespace = context.ParseResult.GetValue(ClusterOptions.AllNamespaces) ? null : cluster.Namespace;
             return [.. new VolumeClient(cluster).ListAsync(@namespace, limit.Token).GetAwaiter().GetResult().Select(v => new CompletionItem(v.Name))];
         }

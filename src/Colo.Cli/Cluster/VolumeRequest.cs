@@ -5,11 +5,9 @@ using Colo.Contracts;
 namespace Colo.Cli.Cluster;
 
 /// <summary>
-/// What a person asks the operator for: an annotation on the volume, which the operator removes when it has judged the request, having
-/// said in status.lastRequest what came of it.
+/// A request to the operator, as an annotation. The operator writes the result to status.lastRequest and removes the annotation.
 /// </summary>
 /// <param name="Verb">As status.lastRequest names it; the annotation is <c>colo.dev/VERB</c>.</param>
-/// <param name="Value">Of the annotation.</param>
 internal sealed record VolumeRequest(string Verb, string Value)
 {
     private const string AcceptDataLossKey = ReplicatedVolume.Group + "/accept-data-loss";
@@ -36,11 +34,11 @@ internal sealed record VolumeRequest(string Verb, string Value)
 
     public static VolumeRequest Resync(string node) => new("resync", node);
 
-    /// <param name="termSeen">A failover asked for under an older term than the present one is refused: somebody else was faster.</param>
+    /// <param name="termSeen">The request applies only to this term, so it cannot cause a second failover.</param>
     public static VolumeRequest FailOver(long termSeen, string? acceptDataLoss, RecoveryPoint? recoveryPoint) =>
         new("failover", termSeen.ToString(CultureInfo.InvariantCulture)) { AcceptDataLoss = acceptDataLoss, RecoveryPoint = recoveryPoint };
 
-    /// <summary>Names the object's UID, so that a volume made anew under the same name is left alone.</summary>
+    /// <summary>Includes the UID, so that a recreated volume of the same name is not changed.</summary>
     public JsonObject MergePatch(string uid)
     {
         JsonObject annotations = new()
@@ -58,6 +56,6 @@ internal sealed record VolumeRequest(string Verb, string Value)
         return new JsonObject { ["metadata"] = new JsonObject { ["uid"] = uid, ["annotations"] = annotations } };
     }
 
-    public string WithdrawnBy(ClusterVolume volume) =>
+    public string CancelCommand(ClusterVolume volume) =>
         $"kubectl annotate -n {volume.Namespace} {ReplicatedVolume.KindName.ToLowerInvariant()} {volume.Name} {Key}-";
 }

@@ -3,7 +3,6 @@ using Colo.Cli.Cluster;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>The whole command line, as a tree.</summary>
 internal static class ColoctlCommand
 {
     private const string Purpose =

@@ -4,7 +4,7 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Options that several commands share, made anew for each, so that help shows them where they belong.</summary>
+/// <summary>Options that several commands share.</summary>
 internal static class CommonOptions
 {
     public static readonly Option<DirectoryInfo> Dir = new("--dir")

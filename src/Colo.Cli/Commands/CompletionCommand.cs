@@ -12,7 +12,7 @@ internal static class CompletionCommand
     /// <summary>First argument of the call back; the words after the program's name follow, the one to complete last.</summary>
     public const string CallBack = "__complete";
 
-    /// <summary>kubectl's word for "and no file names".</summary>
+    /// <summary>kubectl's directive that disables file name completion.</summary>
     private const string NoFiles = ":4";
 
     private static readonly Dictionary<string, string> Scripts = new(StringComparer.Ordinal)

@@ -7,7 +7,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>The commands that ask the control loop to do something to one volume and wait for what comes of it.</summary>
+/// <summary>Commands that submit a request to the control loop and wait for its result.</summary>
 internal static class RequestCommands
 {
     public static Command Checkpoint()

@@ -16,7 +16,7 @@ internal enum OutputFormat
 /// <summary>`coloctl local status`.</summary>
 internal static class StatusCommand
 {
-    private const string NotDriven =
+    private const string LoopNotRunning =
         "the control loop does not run: nothing is failed over or resynced by itself (`coloctl local up` starts it)";
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
@@ -40,13 +40,13 @@ internal static class StatusCommand
             int seen = await ShowAsync(layout, volume, output, null, token);
             if (seen == ExitCode.NotRunning)
             {
-                Console.Error.WriteLine(NotDriven);
+                Console.Error.WriteLine(LoopNotRunning);
             }
 
             return seen;
         }
 
-        // A wrong name, or nothing set up, is said before the screen is changed.
+        // Report errors before switching screens.
         await ReadAsync(layout, volume, token);
         using LiveScreen? screen = output == OutputFormat.Text ? new LiveScreen() : null;
         int code = ExitCode.Ok;
@@ -85,7 +85,7 @@ internal static class StatusCommand
                 }
                 else
                 {
-                    screen.Show(console => Render(console, reports, driven ? null : NotDriven));
+                    screen.Show(console => Render(console, reports, driven ? null : LoopNotRunning));
                 }
 
                 break;

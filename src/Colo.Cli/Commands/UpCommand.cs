@@ -78,7 +78,7 @@ internal static class UpCommand
         layout.Create(state.Nodes, state.Pools);
         if (loop.Pid is not null)
         {
-            // It reads its volumes at its start; it holds nothing else, so a new one takes over where it was.
+            // The loop reads its volumes only at startup. It has no other state, so a restart is safe.
             await loop.StopAsync(TimeSpan.FromSeconds(10), token);
         }
 

@@ -4,7 +4,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Polls the control loop until the volumes are as wanted, telling each change of phase on the way.</summary>
+/// <summary>Polls the control loop until a condition holds, and prints each change of phase.</summary>
 internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
@@ -16,12 +16,12 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
     {
         ControlClient client = new(layout);
         BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
-        Dictionary<string, string> told = new(StringComparer.Ordinal);
+        Dictionary<string, string> printed = new(StringComparer.Ordinal);
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
             ControlReply? reply = await client.TryAskAsync(new ControlRequest("status", name), token);
-            // One that was started a moment ago does not listen yet; one whose process is gone never will.
+            // A loop that has just started may not listen yet.
             if (reply is null && !await RunsAsync(loop, token))
             {
                 throw new CommandException(ExitCode.NotRunning, $"no control loop runs for {layout.Root}{Environment.NewLine}{loop.LogTail(15)}".TrimEnd());
@@ -34,7 +34,7 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
 
             if (reply is not null)
             {
-                Tell(reply.Volumes, told);
+                PrintPhase(reply.Volumes, printed);
                 if (reply.Volumes.All(v => wanted(v.Volume.Status!)))
                 {
                     return reply.Volumes;
@@ -62,14 +62,14 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
         return loop.Pid is not null;
     }
 
-    private void Tell(IReadOnlyList<VolumeReport> volumes, Dictionary<string, string> told)
+    private void PrintPhase(IReadOnlyList<VolumeReport> volumes, Dictionary<string, string> printed)
     {
         foreach (ReplicatedVolume volume in volumes.Select(v => v.Volume))
         {
             string line = $"{volume.Metadata.Name}: {volume.Status!.Phase}: {volume.Status.Message}";
-            if (!told.TryGetValue(volume.Metadata.Name, out string? before) || before != volume.Status.Phase.ToString())
+            if (!printed.TryGetValue(volume.Metadata.Name, out string? before) || before != volume.Status.Phase.ToString())
             {
-                told[volume.Metadata.Name] = volume.Status.Phase.ToString();
+                printed[volume.Metadata.Name] = volume.Status.Phase.ToString();
                 progress.WriteLine(Printable.Of(line));
             }
         }

@@ -7,8 +7,8 @@ namespace Colo.Cli.Local;
 /// <summary>One colo-agent of this installation: how it is started, found and stopped.</summary>
 public sealed class AgentProcess
 {
-    private static readonly TimeSpan StartBound = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan StopBound = TimeSpan.FromSeconds(25);
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(25);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
 
     private readonly LocalLayout layout;
@@ -60,17 +60,17 @@ public sealed class AgentProcess
                 throw new CommandException(ExitCode.Failed, $"the agent of {Node} exited during startup:{Environment.NewLine}{process.LogTail(15)}");
             }
 
-            if (Stopwatch.GetElapsedTime(start) > StartBound)
+            if (Stopwatch.GetElapsedTime(start) > StartTimeout)
             {
                 throw new CommandException(ExitCode.Failed,
-                    $"the agent of {Node} did not answer within {StartBound.TotalSeconds:0} s:{Environment.NewLine}{process.LogTail(15)}");
+                    $"the agent of {Node} did not answer within {StartTimeout.TotalSeconds:0} s:{Environment.NewLine}{process.LogTail(15)}");
             }
 
             await Task.Delay(Poll, token);
         }
     }
 
-    public Task<bool> StopAsync(CancellationToken token) => process.StopAsync(StopBound, token);
+    public Task<bool> StopAsync(CancellationToken token) => process.StopAsync(StopTimeout, token);
 
     public Task<bool> KillAsync(CancellationToken token) => process.KillAsync(token);
 }

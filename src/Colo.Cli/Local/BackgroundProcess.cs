@@ -4,8 +4,7 @@ using System.Globalization;
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// A process of ours that outlives this command, known by its pid file. The file also holds the kernel's start time of the process,
-/// so that a pid that was given to somebody else is never signalled.
+/// A detached process with a pid file. The file includes the process's start time, so that a reused pid is never signalled.
 /// </summary>
 public sealed class BackgroundProcess(string pidFile, string logFile)
 {
@@ -61,9 +60,9 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         WritePidFile(pidFile, pid);
     }
 
-    /// <summary>SIGTERM, and SIGKILL after <paramref name="patience"/>.</summary>
+    /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>.</summary>
     /// <returns>False: it did not run.</returns>
-    public async Task<bool> StopAsync(TimeSpan patience, CancellationToken token)
+    public async Task<bool> StopAsync(TimeSpan timeout, CancellationToken token)
     {
         if (Pid is not { } pid)
         {
@@ -72,10 +71,10 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         }
 
         Signal(pid, "TERM");
-        if (!await GoneWithinAsync(patience, token))
+        if (!await GoneWithinAsync(timeout, token))
         {
             Signal(pid, "KILL");
-            await GoneWithinAsync(patience, token);
+            await GoneWithinAsync(timeout, token);
         }
 
         File.Delete(pidFile);
@@ -113,8 +112,8 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
     }
 
     /// <summary>
-    /// Field 22 of /proc/PID/stat; null where there is no such process, or only its zombie. A zombie whose other threads still end is
-    /// there: it holds its locks until the last of them is gone, and a successor would find the disk locked.
+    /// Field 22 of /proc/PID/stat. Null: the process has exited. A zombie with remaining threads counts as running, because it still holds
+    /// its disk locks.
     /// </summary>
     private static string? StartTime(int pid)
     {

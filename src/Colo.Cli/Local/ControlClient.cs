@@ -3,7 +3,6 @@ using System.Text.Json;
 
 namespace Colo.Cli.Local;
 
-/// <summary>Asks the control loop of one installation.</summary>
 public sealed class ControlClient(LocalLayout layout)
 {
     /// <returns>Null: no loop listens there.</returns>

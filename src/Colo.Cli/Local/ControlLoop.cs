@@ -3,8 +3,8 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// The embedded control plane of one installation: a loop a volume, the door for requests, and (when asked) the restart of dead
-/// agents. It holds nothing that is not in state.json, the records and the agents; it may be killed at any moment.
+/// The local control plane: one loop per volume, the request server, and the optional restart of agents. It may be killed at any time,
+/// because its state is in state.json, the records and the agents.
 /// </summary>
 public sealed class ControlLoop : IDisposable
 {
@@ -37,13 +37,13 @@ public sealed class ControlLoop : IDisposable
         Task keeper = KeepAgentsAsync(stop.Token);
         try
         {
-            // A loop that ends by an exception is a fault of ours: the process ends with it rather than leave a volume unwatched.
+            // An exception in a loop is a bug. Exit instead of leaving a volume unmanaged.
             Task first = await Task.WhenAny([server, keeper, .. running]);
             await first;
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            // The way it ends.
+            // Normal shutdown.
         }
         finally
         {

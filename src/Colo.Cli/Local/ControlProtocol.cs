@@ -6,7 +6,7 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>One line of JSON to the control loop over its unix socket; one line comes back.</summary>
-/// <param name="Verb">status, checkpoint, failover, switchover, verify or reload.</param>
+/// <param name="Verb">status, checkpoint, failover, switchover or verify.</param>
 /// <param name="Volume">Its name; null: all (status) or the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {

@@ -4,7 +4,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-/// <summary>The control loop's door: one request a connection. The socket's directory is open to its owner only.</summary>
+/// <summary>Serves one request per connection. Only the owner can access the socket's directory.</summary>
 public sealed class ControlServer(string socketPath, Func<ControlRequest, CancellationToken, Task<ControlReply>> answer)
 {
     public async Task RunAsync(CancellationToken token)
@@ -25,7 +25,7 @@ public sealed class ControlServer(string socketPath, Func<ControlRequest, Cancel
         }
         catch (OperationCanceledException)
         {
-            // The way it ends.
+            // Normal shutdown.
         }
 
         await Task.WhenAll(served);
@@ -60,7 +60,7 @@ public sealed class ControlServer(string socketPath, Func<ControlRequest, Cancel
         }
         catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
         {
-            // Whoever asked has gone, or the loop ends; the request itself was carried out or was not, which status tells.
+            // The client disconnected, or the loop is stopping. The status shows whether the request ran.
         }
     }
 }

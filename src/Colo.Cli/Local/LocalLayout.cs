@@ -5,8 +5,8 @@ using Colo.Linux;
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// Where everything of one local installation stands: all below its directory, except memory buffers (/dev/shm), and sockets where
-/// the directory's own path is too long for a unix socket. <see cref="RemoveAll"/> removes what is named here and nothing else.
+/// The paths of a local installation. All are below its directory, except memory buffers (/dev/shm) and sockets whose path would be too
+/// long. <see cref="RemoveAll"/> removes only these paths.
 /// </summary>
 public sealed class LocalLayout
 {

@@ -10,13 +10,13 @@ namespace Colo.Cli.Local;
 /// <summary>One agent of this installation. Its port stays the same after a restart.</summary>
 public sealed record LocalAgent(string Node, int MetricsPort);
 
-/// <summary>One volume: the manifest, its UID, and what a person asked for that is not finished.</summary>
+/// <summary>A volume's UID, manifest and pending requests.</summary>
 public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIntent Intent)
 {
     public string Name => Manifest.Metadata.Name;
 }
 
-/// <summary>What must survive the control loop, and a power cut. Written whole, by rename of what is on disk already.</summary>
+/// <summary>The content of state.json. It is replaced atomically and survives a power cut.</summary>
 public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<LocalVolume> Volumes, bool RestartAgents)
 {
     public IEnumerable<string> Nodes => Agents.Select(a => a.Node);

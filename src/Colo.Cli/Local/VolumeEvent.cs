@@ -1,9 +1,8 @@
 namespace Colo.Cli.Local;
 
-/// <summary>Something that happened to a volume, for people.</summary>
 public sealed record VolumeEvent(DateTimeOffset Time, string Kind, string Message);
 
-/// <summary>The latest events of a volume, and the log they are written to. What was said a moment ago is not said again.</summary>
+/// <summary>Keeps and logs the latest events of a volume. Recent duplicates are dropped.</summary>
 public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter log)
 {
     private const int Kept = 30;

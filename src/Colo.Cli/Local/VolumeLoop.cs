@@ -3,13 +3,9 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-/// <summary>What a request to the control loop came to.</summary>
 public sealed record RequestOutcome(bool Done, string Message);
 
-/// <summary>
-/// Runs the rounds of one volume of this machine, one after the other. Requests change its intent and wait for what a round makes of
-/// them; the intent is saved before anything is done about it.
-/// </summary>
+/// <summary>Reconciles one local volume in a loop. A request is saved in the intent before any action runs for it.</summary>
 public sealed class VolumeLoop
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
@@ -29,7 +25,7 @@ public sealed class VolumeLoop
         this.saveIntent = saveIntent;
         this.time = time;
 
-        // Of a loop that was killed. Nobody waits for the outcome any more.
+        // Drop expired requests that a killed loop left behind.
         this.volume = volume with { Intent = volume.Intent.WithoutExpired(time.GetUtcNow()) };
         ReconcilerOptions options = new() { Arbiter = ArbiterPlace.InDirectory(layout.Records) };
         reconciler = new VolumeReconciler(volume.Uid, agents, new VolumeRecordFile(layout.Records, volume.Uid), options, time);
@@ -49,7 +45,6 @@ public sealed class VolumeLoop
 
     public VolumeEvents Events { get; }
 
-    /// <summary>As of the latest round.</summary>
     public ReplicatedVolume Latest { get; private set; }
 
     public async Task RunAsync(CancellationToken token)
@@ -115,17 +110,17 @@ public sealed class VolumeLoop
         }
     }
 
-    /// <param name="judged">The intent that was judged: a request that came in since is not settled by it.</param>
-    private void Settle(VolumeIntent judged, IEnumerable<SettledRequest> settled)
+    /// <param name="reconciled">The intent that the reconcile read. Newer requests stay pending.</param>
+    private void Settle(VolumeIntent reconciled, IEnumerable<SettledRequest> settled)
     {
         lock (requestLock)
         {
             foreach (SettledRequest request in settled.Where(r => r.Verb switch
             {
-                RequestVerb.Switchover => judged.SwitchOverTo is not null && volume.Intent.SwitchOverTo == judged.SwitchOverTo,
-                RequestVerb.Failover => judged.Failover is not null && volume.Intent.Failover == judged.Failover,
-                RequestVerb.Checkpoint => judged.Checkpoint && volume.Intent.Checkpoint,
-                RequestVerb.Verify => judged.Verify is not null && volume.Intent.Verify == judged.Verify,
+                RequestVerb.Switchover => reconciled.SwitchOverTo is not null && volume.Intent.SwitchOverTo == reconciled.SwitchOverTo,
+                RequestVerb.Failover => reconciled.Failover is not null && volume.Intent.Failover == reconciled.Failover,
+                RequestVerb.Checkpoint => reconciled.Checkpoint && volume.Intent.Checkpoint,
+                RequestVerb.Verify => reconciled.Verify is not null && volume.Intent.Verify == reconciled.Verify,
                 _ => false,
             }))
             {

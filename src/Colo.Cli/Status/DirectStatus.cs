@@ -4,7 +4,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Status;
 
-/// <summary>The status of an installation whose control loop does not run: one look at the records and the agents.</summary>
+/// <summary>Reads the status from the records and the agents if the control loop is not running.</summary>
 public static class DirectStatus
 {
     public static async Task<IReadOnlyList<VolumeReport>> ReadAsync(LocalLayout layout, LocalState state, CancellationToken token)

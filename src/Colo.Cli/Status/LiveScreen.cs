@@ -4,9 +4,8 @@ using Spectre.Console;
 namespace Colo.Cli.Status;
 
 /// <summary>
-/// Shows one picture after another in place, as `watch` does: on the terminal's second screen, each frame written over the one
-/// before, so that nothing flickers and nothing scrolls. Disposing it gives the first screen back, with the last frame on it. Where
-/// there is no terminal, each frame is printed below the one before.
+/// Redraws frames in place on the alternate screen, as `watch` does. Dispose restores the main screen and prints the last frame. Without a
+/// terminal, frames are appended.
 /// </summary>
 internal sealed class LiveScreen : IDisposable
 {

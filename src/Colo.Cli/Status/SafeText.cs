@@ -3,7 +3,7 @@ using Spectre.Console;
 
 namespace Colo.Cli.Status;
 
-/// <summary>Text for the screen. Much of it comes from others: messages, names, requests.</summary>
+/// <summary>Removes control characters from untrusted text.</summary>
 internal static class SafeText
 {
     public static Text Of(string text, Style? style = null) => new(Printable.Of(text), style);

@@ -7,7 +7,7 @@ using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Cli.Status;
 
-/// <summary>A volume for a person's eyes, in sections as `kubectl cnpg status` has them. Everything shown is escaped: names are data.</summary>
+/// <summary>Renders one volume in sections, like `kubectl cnpg status`. All text is escaped.</summary>
 public static class StatusView
 {
     private const int BarWidth = 30;

@@ -9,7 +9,7 @@ namespace Colo.Cli.Status;
 /// </summary>
 internal static class Terminal
 {
-    /// <summary>Nobody's window: lines such as URIs must stay whole for whoever cuts them.</summary>
+    /// <summary>Wide, so that scripts get unwrapped lines.</summary>
     private const int WidthOfAPipe = 250;
 
     public static IAnsiConsole Output { get; } = Create(new AnsiConsoleOutput(Console.Out), IsTerminal ? null : WidthOfAPipe);
@@ -26,7 +26,7 @@ internal static class Terminal
 
     private static IAnsiConsole Create(IAnsiConsoleOutput output, int? width)
     {
-        // Told outright: Spectre looks at the writer, and a captured frame goes to the same terminal in the end.
+        // Set the capabilities explicitly. Spectre cannot detect them for a captured frame.
         IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
         {
             Out = output,

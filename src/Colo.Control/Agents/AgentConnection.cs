@@ -12,15 +12,14 @@ public sealed class AgentConnection : IDisposable
 {
     private const string UnixPrefix = "unix:";
 
-    private static readonly TimeSpan AnswerBound = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>A machine that vanished closes no connection: pings find it out, also where no stream is open.</summary>
+    /// <summary>Pings detect a node that died without closing its connections.</summary>
     private static readonly TimeSpan PingInterval = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan PingBound = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan PingTimeout = TimeSpan.FromSeconds(2);
 
     private readonly GrpcChannel channel;
 
-    /// <param name="address">Where its gRPC listener is.</param>
     /// <param name="tls">Null, or a unix socket: plain text. <see cref="AgentTls"/> makes options that take rotated certificates up, for one node.</param>
     public AgentConnection(string address, SslClientAuthenticationOptions? tls = null)
     {
@@ -28,12 +27,12 @@ public sealed class AgentConnection : IDisposable
         bool unix = address.StartsWith(UnixPrefix, StringComparison.Ordinal);
         SocketsHttpHandler handler = new()
         {
-            ConnectTimeout = AnswerBound,
+            ConnectTimeout = ReplyTimeout,
             AllowAutoRedirect = false,
             UseCookies = false,
             EnableMultipleHttp2Connections = true,
             KeepAlivePingDelay = PingInterval,
-            KeepAlivePingTimeout = PingBound,
+            KeepAlivePingTimeout = PingTimeout,
         };
         if (unix)
         {
@@ -62,7 +61,7 @@ public sealed class AgentConnection : IDisposable
     {
         try
         {
-            await Client.StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow + AnswerBound, cancellationToken: token);
+            await Client.StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow + ReplyTimeout, cancellationToken: token);
             return true;
         }
         catch (RpcException e) when (!token.IsCancellationRequested && e.StatusCode != StatusCode.Unimplemented)

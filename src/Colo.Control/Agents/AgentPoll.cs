@@ -3,7 +3,7 @@ using Grpc.Core;
 
 namespace Colo.Control;
 
-/// <summary>One question to one agent.</summary>
+/// <summary>The result of one status call to an agent.</summary>
 /// <param name="Reply">Null: no answer within the bound. An agent without the volume answers with none.</param>
 /// <param name="Fault">Why there is none.</param>
 internal readonly record struct AgentPoll(StatusReply? Reply, string Fault)

@@ -4,8 +4,7 @@ using Google.Protobuf;
 namespace Colo.Control;
 
 /// <summary>
-/// What one node's agent last said, and when by this process's monotonic clock. Outlives the connection: an agent that moved to another
-/// address is silent from its last word on, not from the new connection's first attempt. Safe for several threads.
+/// The latest reports of one agent. It outlives the connection, so a change of address does not reset the timeout. Thread-safe.
 /// </summary>
 internal sealed class AgentState(string node, TimeProvider time, ReportBytes allBytes, Action<AgentChange> changed)
 {
@@ -15,21 +14,21 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private NodeStatus? status;
     private string? address;
     private string? fault;
-    private long lastWord = time.GetTimestamp();
+    private long lastHeartbeat = time.GetTimestamp();
     private DateTimeOffset? lastSeen;
     private bool answers;
     private bool stopping;
-    private long heard;
+    private long messageCount;
     private long bytes;
 
-    /// <summary>Words of the agent itself, counted.</summary>
-    public long Heard
+    /// <summary>Number of messages received from the agent.</summary>
+    public long MessageCount
     {
         get
         {
             lock (guard)
             {
-                return heard;
+                return messageCount;
             }
         }
     }
@@ -71,7 +70,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public void LookedForAt(string there)
+    public void SetAddress(string there)
     {
         lock (guard)
         {
@@ -79,16 +78,16 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <summary>Somebody else heard of it: it lives, though it may not answer here.</summary>
-    public void HearFromElsewhere()
+    /// <summary>Records an indirect heartbeat, such as a renewed Lease.</summary>
+    public void RecordIndirectHeartbeat()
     {
         lock (guard)
         {
-            lastWord = time.GetTimestamp();
+            lastHeartbeat = time.GetTimestamp();
         }
     }
 
-    public void HearWhetherStopping(bool isStopping)
+    public void SetStopping(bool isStopping)
     {
         lock (guard)
         {
@@ -96,25 +95,25 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public void Hear()
+    public void Receive()
     {
         lock (guard)
         {
-            lastWord = time.GetTimestamp();
+            lastHeartbeat = time.GetTimestamp();
             lastSeen = time.GetUtcNow();
             answers = true;
-            heard++;
+            messageCount++;
         }
     }
 
-    public void Hear(NodeStatus now) => Learn(now, [], []);
+    public void Receive(NodeStatus now) => Apply(now, [], []);
 
     /// <exception cref="InvalidDataException">The agent reports more than <see cref="ReportLimits"/> allow.</exception>
-    public void Hear(VolumeStatus now)
+    public void Receive(VolumeStatus now)
     {
         lock (guard)
         {
-            Learn(null, [now], []);
+            Apply(null, [now], []);
             Announced(now.Uid);
         }
     }
@@ -124,31 +123,34 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     {
         lock (guard)
         {
-            Learn(null, [], [uid]);
+            Apply(null, [], [uid]);
             Announced(uid);
         }
     }
 
-    /// <param name="uid">What was asked for; empty: all, and what is not in the answer is not there.</param>
-    /// <param name="askedAt"><see cref="Heard"/> when it was asked. What the stream said of a volume since then is newer than the answer, or
-    /// something newer will follow through the stream: an answer that took its time never overwrites it.</param>
+    /// <param name="uid">The polled volume. Empty: all volumes, so those missing from the reply are removed.</param>
+    /// <param name="askedAt">
+    /// <see cref="MessageCount"/> at the start of the poll. A slow reply must not overwrite newer reports from the stream.
+    /// </param>
     /// <exception cref="InvalidDataException">As above.</exception>
-    public void Learn(string uid, StatusReply reply, long askedAt)
+    public void Apply(string uid, StatusReply reply, long askedAt)
     {
         lock (guard)
         {
-            bool IsNews(string of) => announcedAt.GetValueOrDefault(of) <= askedAt;
+            bool IsCurrent(string of) => announcedAt.GetValueOrDefault(of) <= askedAt;
             HashSet<string> said = [.. reply.Volumes.Select(v => v.Uid)];
-            Learn(
+            Apply(
                 reply.Node,
-                [.. reply.Volumes.Where(v => IsNews(v.Uid))],
-                [.. volumes.Keys.Where(known => (uid.Length == 0 || known == uid) && !said.Contains(known) && IsNews(known))]);
+                [.. reply.Volumes.Where(v => IsCurrent(v.Uid))],
+                [.. volumes.Keys.Where(known => (uid.Length == 0 || known == uid) && !said.Contains(known) && IsCurrent(known))]);
         }
     }
 
-    /// <summary>All of it at once: a node that answers and whose volumes are not known yet would look as if it had none. The announcement
-    /// is made under the lock too, so that two of them keep their order; who hears it only takes note.</summary>
-    private void Learn(NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone)
+    /// <summary>
+    /// Applies all reports atomically, so that a reachable node never appears empty. Notifies under the lock to keep the order. Handlers
+    /// must not block.
+    /// </summary>
+    private void Apply(NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone)
     {
         foreach (IMessage report in now is null ? present : present.Append<IMessage>(now))
         {
@@ -184,7 +186,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
                 }
             }
 
-            Hear();
+            Receive();
         }
     }
 
@@ -211,7 +213,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// <summary>An announcement matters until the answers that were requested before it are in, which takes a second. So the older half can go.</summary>
     private void Announced(string uid)
     {
-        announcedAt[uid] = heard;
+        announcedAt[uid] = messageCount;
         if (announcedAt.Count > 2 * ReportLimits.MaxStatuses)
         {
             foreach (string old in announcedAt.OrderBy(a => a.Value).Take(ReportLimits.MaxStatuses).Select(a => a.Key).ToArray())
@@ -229,8 +231,8 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <returns>Whether that is news: it answered until now, or failed for another reason.</returns>
-    public bool Lose(string reason)
+    /// <returns>True if the agent was reachable until now, or the reason has changed.</returns>
+    public bool MarkUnreachable(string reason)
     {
         lock (guard)
         {
@@ -240,5 +242,5 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    private TimeSpan Silence => time.GetElapsedTime(lastWord) is var silent && silent > TimeSpan.Zero ? silent : TimeSpan.FromTicks(1);
+    private TimeSpan Silence => time.GetElapsedTime(lastHeartbeat) is var silent && silent > TimeSpan.Zero ? silent : TimeSpan.FromTicks(1);
 }

@@ -4,17 +4,14 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Control;
 
-/// <summary>
-/// One node's agent: a connection, a stream that is opened again whenever it ends, and what it last said. Owns its connection and its
-/// loop; <see cref="DisposeAsync"/> ends both.
-/// </summary>
+/// <summary>Owns the connection to one agent, and reopens its watch stream whenever it ends.</summary>
 internal sealed class AgentStream : IAsyncDisposable
 {
     private const int PollsWithoutStream = 15;
 
-    /// <summary>Each takes a worker of the operator until it is answered. A sound agent answers hundreds in a second.</summary>
-    private const int MostQuestions = 8;
-    private static readonly TimeSpan LongestTurn = TimeSpan.FromMilliseconds(100);
+    /// <summary>Each pending poll occupies a worker. A healthy agent answers hundreds per second.</summary>
+    private const int MaxConcurrentPolls = 8;
+    private static readonly TimeSpan PollSlotTimeout = TimeSpan.FromMilliseconds(100);
 
     private readonly string node;
     private readonly AgentWatcherOptions options;
@@ -22,26 +19,26 @@ internal sealed class AgentStream : IAsyncDisposable
     private readonly ILogger log;
     private readonly Action<AgentChange> changed;
     private readonly CancellationTokenSource stop = new();
-    private readonly AgentState memory;
+    private readonly AgentState state;
     private readonly Task running;
-    private readonly SemaphoreSlim questions = new(MostQuestions, MostQuestions);
+    private readonly SemaphoreSlim pollSlots = new(MaxConcurrentPolls, MaxConcurrentPolls);
 
-    public AgentStream(string node, string address, AgentWatcherOptions options, TimeProvider time, ILogger log, Action<AgentChange> changed, AgentState memory)
+    public AgentStream(string node, string address, AgentWatcherOptions options, TimeProvider time, ILogger log, Action<AgentChange> changed, AgentState state)
     {
-        (this.node, this.options, this.time, this.log, this.changed, this.memory) = (node, options, time, log, changed, memory);
+        (this.node, this.options, this.time, this.log, this.changed, this.state) = (node, options, time, log, changed, state);
         Connection = new AgentConnection(address, options.Tls?.For(node));
-        memory.LookedForAt(address);
+        state.SetAddress(address);
         running = Task.Run(() => RunAsync(stop.Token));
     }
 
     public AgentConnection Connection { get; }
 
-    /// <summary>Asks now, and remembers the answer.</summary>
-    /// <returns>Null; or why there is none.</returns>
+    /// <summary>Polls the agent and stores the reply.</summary>
+    /// <returns>The error, or null on success.</returns>
     public async Task<string?> AskAsync(string uid, CancellationToken token)
     {
-        long askedAt = memory.Heard;
-        AgentPoll poll = await AgentPoll.AskAsync(Connection.Client, uid, options.AnswerBound, token);
+        long askedAt = state.MessageCount;
+        AgentPoll poll = await AgentPoll.AskAsync(Connection.Client, uid, options.ReplyTimeout, token);
         if (poll.Reply is not { } reply)
         {
             return poll.Fault;
@@ -49,7 +46,7 @@ internal sealed class AgentStream : IAsyncDisposable
 
         try
         {
-            memory.Learn(uid, reply, askedAt);
+            state.Apply(uid, reply, askedAt);
             return null;
         }
         catch (InvalidDataException e)
@@ -58,10 +55,10 @@ internal sealed class AgentStream : IAsyncDisposable
         }
     }
 
-    /// <summary>The same for one volume of many, so that an agent that does not answer holds up few of them.</summary>
-    public async Task<string?> AskInTurnAsync(string uid, CancellationToken token)
+    /// <summary>Polls with limited concurrency, so that a hung agent blocks few workers.</summary>
+    public async Task<string?> PollThrottledAsync(string uid, CancellationToken token)
     {
-        if (!await questions.WaitAsync(LongestTurn, token))
+        if (!await pollSlots.WaitAsync(PollSlotTimeout, token))
         {
             return "too many status calls to it are pending";
         }
@@ -72,7 +69,7 @@ internal sealed class AgentStream : IAsyncDisposable
         }
         finally
         {
-            questions.Release();
+            pollSlots.Release();
         }
     }
 
@@ -89,21 +86,21 @@ internal sealed class AgentStream : IAsyncDisposable
         TimeSpan wait = options.FirstReconnect;
         while (!token.IsCancellationRequested)
         {
-            long heardBefore = memory.Heard;
+            long heardBefore = state.MessageCount;
             string reason = await FollowAsync(token);
             if (token.IsCancellationRequested)
             {
                 return;
             }
 
-            if (memory.Lose(reason))
+            if (state.MarkUnreachable(reason))
             {
                 log.AgentLost(node, Connection.Address, reason);
                 changed(new AgentChange(node, null));
             }
 
-            // Whoever was heard is tried again at once; who never answers is tried less and less often.
-            wait = memory.Heard != heardBefore ? options.FirstReconnect : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
+            // Reconnect quickly if the agent answered. Otherwise back off.
+            wait = state.MessageCount != heardBefore ? options.FirstReconnect : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
             await Task.Delay(wait, time, token).ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }
     }
@@ -119,7 +116,7 @@ internal sealed class AgentStream : IAsyncDisposable
             }
 
             changed(new AgentChange(node, null));
-            return memory.ApiLevel >= AgentApiLevel.Current ? await StreamOrPollAsync(token) : await PollAsync(int.MaxValue, token);
+            return state.ApiLevel >= AgentApiLevel.Current ? await StreamOrPollAsync(token) : await PollAsync(int.MaxValue, token);
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException or InvalidDataException)
         {
@@ -135,7 +132,7 @@ internal sealed class AgentStream : IAsyncDisposable
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
         {
-            // Too many streams are open there: it is kept up with all the same, and a stream is tried again later.
+            // The agent has no free stream. Poll it for a while, then retry.
             return await PollAsync(PollsWithoutStream, token);
         }
     }
@@ -148,11 +145,11 @@ internal sealed class AgentStream : IAsyncDisposable
         while (true)
         {
             Task<bool> next = call.ResponseStream.MoveNext(end.Token);
-            if (!await WithinAsync(next, options.QuietBound, token))
+            if (!await WithinAsync(next, options.IdleTimeout, token))
             {
                 await end.CancelAsync();
                 await AbandonAsync(next);
-                return $"it has sent nothing for {options.QuietBound.TotalSeconds:0.0} s";
+                return $"it has sent nothing for {options.IdleTimeout.TotalSeconds:0.0} s";
             }
 
             if (!await next)
@@ -192,17 +189,17 @@ internal sealed class AgentStream : IAsyncDisposable
         switch (change.EventCase)
         {
             case WatchEvent.EventOneofCase.Node:
-                memory.Hear(change.Node);
+                state.Receive(change.Node);
                 break;
             case WatchEvent.EventOneofCase.Status:
-                memory.Hear(change.Status);
+                state.Receive(change.Status);
                 break;
             case WatchEvent.EventOneofCase.RemovedUid:
-                memory.Forget(change.RemovedUid);
+                state.Forget(change.RemovedUid);
                 break;
             default:
-                // A form that a newer agent sends; that it sends one is a heartbeat all the same.
-                memory.Hear();
+                // An unknown event from a newer agent still counts as a heartbeat.
+                state.Receive();
                 break;
         }
     }

@@ -24,7 +24,7 @@ public sealed record AgentTls(Func<CertificateSet> Own)
         CertificateChainPolicy = CertificateSet.OfflinePolicy(),
         LocalCertificateSelectionCallback = (_, _, _, _, _) => Own().Leaf,
 
-        // By an exception, not by false: its message reaches whoever made the call, and from there a person.
+        // Throw instead of returning false, so that the reason reaches the user.
         RemoteCertificateValidationCallback = (_, presented, sent, _) =>
             Refusal(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore, node) is { } refusal ? throw new AuthenticationException(refusal) : true,
     };

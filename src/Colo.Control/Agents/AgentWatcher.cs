@@ -6,53 +6,49 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Control;
 
 /// <summary>
-/// Keeps one stream a node, whatever the number of volumes, and announces what changes. Owns the connections; nodes are told to it
-/// (<see cref="Set"/>, <see cref="Remove"/>) by whoever discovers them. Silence is counted from the later of the agent's last word and of
-/// what was heard elsewhere (<see cref="HeardFrom"/>): a node that renews its Lease is not dead because it cannot be reached from here.
+/// Keeps one stream per node and notifies about changes. The caller discovers the nodes (<see cref="Set"/>, <see cref="Remove"/>). A
+/// renewed Lease also counts as a heartbeat (<see cref="HeardFrom"/>), so an unreachable node is not necessarily dead.
 /// </summary>
 public sealed class AgentWatcher : IAgents, IAsyncDisposable
 {
     private readonly AgentWatcherOptions options;
     private readonly TimeProvider time;
     private readonly ILogger log;
-    private readonly ConcurrentDictionary<string, AgentStream> feeds = new(StringComparer.Ordinal);
-    private readonly ConcurrentDictionary<string, AgentState> memories = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, AgentStream> streams = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, AgentState> states = new(StringComparer.Ordinal);
     private readonly ReportBytes reported;
     private readonly Lock guard = new();
     private readonly List<Task> ending = [];
 
-    /// <param name="options">How it keeps up with the agents.</param>
-    /// <param name="time">Its monotonic side measures silence.</param>
-    /// <param name="log">Lost agents.</param>
     public AgentWatcher(AgentWatcherOptions options, TimeProvider time, ILogger log)
     {
         (this.options, this.time, this.log) = (options, time, log);
-        reported = new ReportBytes(() => memories.Count);
+        reported = new ReportBytes(() => states.Count);
     }
 
-    /// <summary>Raised on a thread of the feed; a handler only takes note (adds a key to a queue).</summary>
+    /// <summary>Raised on a stream's thread. Handlers must not block.</summary>
     public event Action<AgentChange>? Changed;
 
     public bool AnnouncesChanges => true;
 
-    public IReadOnlyCollection<string> Nodes => [.. feeds.Keys];
+    public IReadOnlyCollection<string> Nodes => [.. streams.Keys];
 
-    /// <summary>A node, or its new address: <c>host:port</c> or <c>unix:/path</c>. The same address again is nothing.</summary>
+    /// <summary>Adds a node or changes its address: <c>host:port</c> or <c>unix:/path</c>. Idempotent.</summary>
     public void Set(string node, string address)
     {
         lock (guard)
         {
-            if (feeds.TryGetValue(node, out AgentStream? present) && present.Connection.Address == address)
+            if (streams.TryGetValue(node, out AgentStream? present) && present.Connection.Address == address)
             {
                 return;
             }
 
             End(node);
-            feeds[node] = new AgentStream(node, address, options, time, log, Announce, Memory(node));
+            streams[node] = new AgentStream(node, address, options, time, log, Announce, StateOf(node));
         }
     }
 
-    /// <summary>The node is gone for good, as far as anybody knows: its connection ends; its silence goes on.</summary>
+    /// <summary>Closes the connection. The time since the last heartbeat keeps counting.</summary>
     public void Remove(string node)
     {
         lock (guard)
@@ -60,31 +56,31 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
             End(node);
         }
 
-        Memory(node).Lose("its address is unknown");
+        StateOf(node).MarkUnreachable("its address is unknown");
         Announce(new AgentChange(node, null));
     }
 
-    /// <summary>The node lives by another's word, such as a renewed Lease that was just seen to change.</summary>
-    public void HeardFrom(string node) => Memory(node).HearFromElsewhere();
+    /// <summary>Records an indirect heartbeat, such as a renewed Lease.</summary>
+    public void HeardFrom(string node) => StateOf(node).RecordIndirectHeartbeat();
 
-    /// <summary>By its Lease: the agent was told to end, or is there (again). No sign of life.</summary>
-    public void HeardWhetherStopping(string node, bool isStopping) => Memory(node).HearWhetherStopping(isStopping);
+    /// <summary>Records whether the agent's Lease announces a shutdown. This is not a heartbeat.</summary>
+    public void SetStopping(string node, bool isStopping) => StateOf(node).SetStopping(isStopping);
 
-    /// <summary>Its own words on itself, its volumes, and whether it answers. A node that nobody told of is silent and holds nothing.</summary>
-    public AgentNode Describe(string node) => Memory(node).Describe();
+    /// <summary>An unknown node is reported as unreachable and without volumes.</summary>
+    public AgentNode Describe(string node) => StateOf(node).Describe();
 
     public bool NodesAreClaims => true;
 
-    public IReadOnlyCollection<string> NodesOf(string uid) => [.. memories.Where(m => m.Value.Holds(uid)).Select(m => m.Key)];
+    public IReadOnlyCollection<string> NodesOf(string uid) => [.. states.Where(m => m.Value.Holds(uid)).Select(m => m.Key)];
 
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        Task.FromResult<IReadOnlyList<ObservedAgent>>([.. nodes.Select(node => Memory(node).Look(uid))]);
+        Task.FromResult<IReadOnlyList<ObservedAgent>>([.. nodes.Select(node => StateOf(node).Look(uid))]);
 
     public async Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         await Task.WhenAll(nodes.Select(node => AskAsync(uid, node, token)));
 
-    public Contracts.Agent.AgentClient Client(string node) => feeds.TryGetValue(node, out AgentStream? watcher)
-        ? watcher.Connection.Client
+    public Contracts.Agent.AgentClient Client(string node) => streams.TryGetValue(node, out AgentStream? stream)
+        ? stream.Connection.Client
         : throw new RpcException(new Status(StatusCode.Unavailable, $"the address of the agent of {node} is unknown"));
 
     public async ValueTask DisposeAsync()
@@ -92,7 +88,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
         Task[] ended;
         lock (guard)
         {
-            foreach (string node in feeds.Keys)
+            foreach (string node in streams.Keys)
             {
                 End(node);
             }
@@ -105,35 +101,35 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
     private async Task<ObservedAgent> AskAsync(string uid, string node, CancellationToken token)
     {
-        ObservedAgent known = Memory(node).Look(uid);
-        if (!known.Answers || !feeds.TryGetValue(node, out AgentStream? watcher) || await watcher.AskInTurnAsync(uid, token) is null)
+        ObservedAgent known = StateOf(node).Look(uid);
+        if (!known.Answers || !streams.TryGetValue(node, out AgentStream? stream) || await stream.PollThrottledAsync(uid, token) is null)
         {
-            return Memory(node).Look(uid);
+            return StateOf(node).Look(uid);
         }
 
-        // The stream has not noticed yet: not silent for long, and not to be acted upon either.
+        // The poll failed before the stream did. Report the agent as unreachable since just now.
         return known with { SilentFor = TimeSpan.FromTicks(1), Volume = null };
     }
 
-    private AgentState Memory(string node) => memories.GetOrAdd(node, n => new AgentState(n, time, reported, Announce));
+    private AgentState StateOf(string node) => states.GetOrAdd(node, n => new AgentState(n, time, reported, Announce));
 
     private void Announce(AgentChange change) => Changed?.Invoke(change);
 
     /// <summary>Under the lock.</summary>
     private void End(string node)
     {
-        if (feeds.TryRemove(node, out AgentStream? watcher))
+        if (streams.TryRemove(node, out AgentStream? stream))
         {
             ending.RemoveAll(t => t.IsCompleted);
-            ending.Add(watcher.DisposeAsync().AsTask());
+            ending.Add(stream.DisposeAsync().AsTask());
         }
     }
 }
 
 /// <summary>A node as its agent describes it.</summary>
-/// <param name="Address">Where it was last looked for; null: nobody knows.</param>
+/// <param name="Address">The last known address.</param>
 /// <param name="Fault">Why it does not answer, as the last attempt found it; null: it answers, or was not tried.</param>
-/// <param name="Status">Null: it never said a word.</param>
-/// <param name="Volumes">As it last said; no claim about now where it does not answer.</param>
+/// <param name="Status">Null: the agent never reported.</param>
+/// <param name="Volumes">The last report. It may be outdated if the agent is unreachable.</param>
 public sealed record AgentNode(
     string Node, string? Address, bool Answers, TimeSpan SilentFor, string? Fault, NodeStatus? Status, IReadOnlyList<VolumeStatus> Volumes);

@@ -1,19 +1,17 @@
 namespace Colo.Control;
 
-/// <summary>How a feed keeps up with its agents.</summary>
 public sealed record AgentWatcherOptions
 {
     /// <summary>Null: plain text.</summary>
     public AgentTls? Tls { get; init; }
 
-    /// <summary>A stream that says nothing for this long is not answering. An agent says something every second, also a busy one nearly so;
-    /// no failure of a process that hangs is found sooner than this.</summary>
-    public TimeSpan QuietBound { get; init; } = TimeSpan.FromSeconds(2.5);
+    /// <summary>Timeout of an idle stream. Agents send a heartbeat every second. A hung agent is not detected sooner than this.</summary>
+    public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(2.5);
 
-    /// <summary>Of an agent that sends no heartbeats (of an older version), or has no stream left.</summary>
+    /// <summary>For agents that are outdated or have no free stream.</summary>
     public TimeSpan PollInterval { get; init; } = TimeSpan.FromSeconds(1);
 
-    public TimeSpan AnswerBound { get; init; } = TimeSpan.FromSeconds(1);
+    public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan FirstReconnect { get; init; } = TimeSpan.FromMilliseconds(100);
 

@@ -4,11 +4,11 @@ using Grpc.Core;
 
 namespace Colo.Control;
 
-/// <summary>A fixed set of agents that are asked each time: the control plane of one machine. Owns no connection.</summary>
+/// <summary>Polls a fixed set of agents, for `coloctl local`. Does not own the connections.</summary>
 public sealed class PolledAgents : IAgents
 {
     /// <summary>A poll that takes longer counts as silence; far above what a busy machine needs.</summary>
-    private static readonly TimeSpan AnswerBound = TimeSpan.FromMilliseconds(1000);
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(1000);
 
     private readonly IReadOnlyDictionary<string, AgentConnection> agents;
     private readonly TimeProvider time;
@@ -40,7 +40,7 @@ public sealed class PolledAgents : IAgents
     private async Task<ObservedAgent> LookAsync(string uid, string node, CancellationToken token)
     {
         StatusReply? reply = agents.TryGetValue(node, out AgentConnection? agent)
-            ? (await AgentPoll.AskAsync(agent.Client, uid, AnswerBound, token)).Reply
+            ? (await AgentPoll.AskAsync(agent.Client, uid, ReplyTimeout, token)).Reply
             : null;
         if (reply is not null)
         {

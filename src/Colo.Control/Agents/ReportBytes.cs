@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>How much is kept of what all agents report. Safe for several threads.</summary>
+/// <summary>Limits the memory for cached reports. Thread-safe.</summary>
 /// <param name="agents">Their number.</param>
 internal sealed class ReportBytes(Func<int> agents)
 {

@@ -7,8 +7,8 @@ using Duration = Google.Protobuf.WellKnownTypes.Duration;
 namespace Colo.Control;
 
 /// <summary>
-/// Checks what an agent reports when it arrives. A number that cannot be would stop the control plane later, and long texts would make the volume's object
-/// too large to be stored.
+/// Validates an agent's report on arrival. Numbers out of range would crash the control plane later, and long texts would make the volume's
+/// object too large to store.
 /// </summary>
 internal static class ReportCheck
 {
@@ -24,7 +24,7 @@ internal static class ReportCheck
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
     /// <summary>Cuts the texts of a report.</summary>
-    /// <exception cref="InvalidDataException">A number or a time in it cannot be.</exception>
+    /// <exception cref="InvalidDataException">A number or a time is out of range.</exception>
     public static void Require(IMessage report)
     {
         if (report is VolumeStatus volume)

@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Whether a status holds news that a control plane would act on or show. Counters and bytes move all the time and are none.</summary>
+/// <summary>Detects changes that need a reconcile. Counters are ignored, because they change constantly.</summary>
 internal static class ReportDiff
 {
     public static bool Differs(VolumeStatus before, VolumeStatus now) =>

@@ -7,7 +7,7 @@ using Grpc.Core.Interceptors;
 
 namespace Colo.Control;
 
-/// <summary>What agents may report. One in the wrong hands must not be able to fill the memory of the control plane.</summary>
+/// <summary>Limits on reports, so that a compromised agent cannot exhaust the control plane's memory.</summary>
 internal static class ReportLimits
 {
     /// <summary>The status of one volume or of one node. An ordinary one has less than 1 KiB. Its longest part is the message of an error.</summary>

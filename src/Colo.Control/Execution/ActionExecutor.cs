@@ -3,7 +3,7 @@ using Grpc.Core;
 
 namespace Colo.Control;
 
-/// <summary>What doing one action came to. Conflicts and refusals are outcomes; the next round plans from what is then the case.</summary>
+/// <summary>The result of one action. Conflicts and refusals are results, not exceptions.</summary>
 public readonly record struct ActionOutcome(bool Done, string Message)
 {
     /// <summary>The record that the action wrote.</summary>
@@ -55,7 +55,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
     }
 
-    /// <summary>The node that the action is asked of; null: the record.</summary>
+    /// <summary>The node that runs the action. Null: the action changes the record.</summary>
     public static string? NodeOf(VolumeAction action) => action switch
     {
         VolumeAction.PreparePrimary a => a.Node,
@@ -270,7 +270,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         };
     }
 
-    /// <summary>Where that node listens for replication, by its own word; asked anew where it was opened only a moment ago.</summary>
+    /// <summary>The node's replication address. Polls the agent if it has not reported one yet.</summary>
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)
     {
         string address = seen.Agents.GetValueOrDefault(node)?.Status?.ReplicationAddress ?? "";

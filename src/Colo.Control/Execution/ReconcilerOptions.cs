@@ -17,7 +17,7 @@ public sealed record ArbiterPlace
     internal Arbiter ToAgent() => new() { Directory = directory, Kubernetes = kubernetes };
 }
 
-/// <summary>What is the same for each volume that one control plane drives.</summary>
+/// <summary>Settings that all volumes of a control plane share.</summary>
 public sealed record ReconcilerOptions
 {
     public required ArbiterPlace Arbiter { get; init; }
@@ -25,10 +25,10 @@ public sealed record ReconcilerOptions
     /// <summary>Serve the guest's disk on the agent's TCP listener as well.</summary>
     public bool GuestTcp { get; init; }
 
-    /// <summary>An agent that hangs is noticed by its silence long before; this bounds a call to one that only is slow.</summary>
+    /// <summary>Limits a call to a slow agent. Missing heartbeats reveal a hung agent much earlier.</summary>
     public TimeSpan CallTimeout { get; init; } = TimeSpan.FromSeconds(120);
 
-    /// <summary>For how long a node must have been silent before a deletion goes on without it; null: it waits for ever.</summary>
+    /// <summary>How long a deletion waits for an unreachable node. Null: forever.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 
     /// <summary>Names a new record. The simulator gives its own, so that a seed repeats.</summary>

@@ -2,20 +2,19 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Says which requests of people a plan, or an action, has settled. Decides nothing about the volume itself.</summary>
+/// <summary>Determines which user requests a plan or an action has fulfilled or refused.</summary>
 internal static class RequestResults
 {
     public static IReadOnlyList<SettledRequest> Evaluate(string name, VolumePlan plan, VolumeInput input) =>
         [.. new[] { Switchover(plan), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }.OfType<SettledRequest>()];
 
-    /// <param name="outcome">Of the last action that was tried.</param>
     public static SettledRequest? Evaluate(VolumePlan plan, VolumeAction action, ActionOutcome outcome) => (plan.State, action) switch
     {
         (_, VolumeAction.Checkpoint) when plan.IsInSync => new(RequestVerb.Checkpoint, outcome.Done, outcome.Message),
 
         (_, VolumeAction.Verify { IsRequested: true }) when plan.IsInSync => new(RequestVerb.Verify, outcome.Done, outcome.Message),
 
-        // A person's request does not wait behind a failing step for ever: it is told what failed.
+        // Report the failure to the user, so that the request is not retried forever.
         (VolumeState.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } asked
             && (asked.Step == SwitchoverStep.HoldWrites || action is VolumeAction.CheckCandidate) =>
             new(RequestVerb.Switchover, false, outcome.Message),
@@ -65,7 +64,7 @@ internal static class RequestResults
             ? new(RequestVerb.Checkpoint, false, $"{name} is {plan.Phase}: {plan.Message}")
             : null;
 
-    /// <summary>A verify that has begun has settled its request: status.verify tells the rest.</summary>
+    /// <summary>The request is fulfilled when the verify starts. status.verify shows the result.</summary>
     private static SettledRequest? Verify(string name, VolumePlan plan, VolumeInput input)
     {
         if (input.Intent.Verify is not { } id)

@@ -2,10 +2,10 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>When to look at a volume again. Where agents announce changes, only what time alone brings about needs a look.</summary>
+/// <summary>Computes the delay until the next reconcile. If agents push their changes, only timers need a requeue.</summary>
 internal static class Requeue
 {
-    /// <summary>While something goes on whose progress people watch.</summary>
+    /// <summary>Refresh interval for progress in the status.</summary>
     private static readonly TimeSpan Progress = TimeSpan.FromSeconds(2);
 
     /// <summary>While a verify runs. It may take hours.</summary>

@@ -3,12 +3,13 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Looks at the agents for one volume and reads its record. Silence is what <see cref="IAgents"/> counted by this process's monotonic
-/// clock; nothing an agent says about time is believed.
+/// Reads the record of one volume and its agents' reports. Durations use this process's monotonic clock, never an agent's.
 /// </summary>
 public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStore store, TimeProvider time)
 {
-    /// <summary>A replica is ahead of the record by a few terms and revisions at most. One agent in the wrong hands must not use up the numbers of a volume.</summary>
+    /// <summary>
+    /// A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust these numbers.
+    /// </summary>
     private const long MaxTermsAhead = 10_000;
     private const long MaxRevisionsAhead = 1_000_000;
 
@@ -32,16 +33,15 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         HighestRevision = Math.Max(HighestRevision, found.Revision);
     }
 
-    /// <summary>A checkpoint that was tried counts for the schedule as one that was made: it is not repeated in every round.</summary>
+    /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();
 
-    /// <param name="pool">Where the volume's replicas lie, as far as the agents do not say otherwise.</param>
+    /// <param name="pool">The pool of the replicas, unless an agent reports another one.</param>
     /// <param name="more">Nodes that were asked for a replica, or that the status names.</param>
-    /// <param name="poll">Do not be content with what was last heard.</param>
+    /// <param name="poll">Call the agents instead of using their cached reports.</param>
     /// <remarks>
-    /// A node that only claims to hold the volume is not heard. Otherwise one agent in the wrong hands could report a newer copy of any volume, and
-    /// become its primary. There is one exception: if nodes that do hold the volume show that its record is lost or was restored, the newest copy may be on
-    /// a node that only the lost record named.
+    /// A node that only claims to hold the volume is ignored. Otherwise a compromised agent could report a newer copy of any volume and
+    /// become its primary. The exception is a lost or restored record: the newest copy may be on a node that only the lost record named.
     /// </remarks>
     public async Task<VolumeObservation> ObserveAsync(string pool, IEnumerable<string> more, bool poll, CancellationToken token)
     {
@@ -49,7 +49,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         List<string> nodes = [.. (agents.NodesAreClaims ? [] : claimed).Union(more, StringComparer.Ordinal)];
         List<ObservedAgent> observed = [.. await LookAsync(nodes, poll, token)];
 
-        // Read last: a record older than what the agents say would make a decision look back.
+        // Read the record last, so that it is not older than the agents' reports.
         (VolumeRecord? current, string? fault) = await ReadRecordAsync(token);
         if (current is not null)
         {
@@ -74,8 +74,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return new(current, fault, [.. observed.Select(s => ToReplica(s, pool))], observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
     }
 
-    /// <summary>For how long this node has been silent, or the volume's pool on it has failed its probe, while the node is being called. The others are kept
-    /// up with as well.</summary>
+    /// <summary>How long the node has been unreachable, or its pool has failed its probe. Also refreshes the other nodes.</summary>
     public async Task<TimeSpan> UnavailableForAsync(string node, string pool, VolumeObservation seen, CancellationToken token)
     {
         IReadOnlyList<ObservedAgent> now = await agents.LookAsync(uid, [.. seen.Agents.Keys.Union([node], StringComparer.Ordinal)], token);
@@ -102,7 +101,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
     private long Newest(IEnumerable<ObservedAgent> observed) => observed.Select(s => s.Volume?.RecordRevision ?? 0).Append(HighestRevision).Max();
 
-    /// <summary>It is gone, older than one that was seen, or another one than the replicas belong to.</summary>
+    /// <summary>The record is missing, is older than one seen before, or has another ID than the replicas know.</summary>
     private bool IsInDoubt(VolumeRecord? current, IEnumerable<ObservedAgent> observed) =>
         current is null || current.Revision < HighestRevision
         || observed.Any(s => s.Volume is { RecordId.Length: > 0 } volume && current.RecordId.Length > 0 && volume.RecordId != current.RecordId);

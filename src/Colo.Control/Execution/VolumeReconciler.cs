@@ -128,7 +128,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private async Task<VolumeOutcome> RunActionsAsync(
         ReconcileRequest request, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
     {
-        ActionExecutor executor = new(uid, request.Volume with { Spec = decision.Input.AsMade }, options, agents, store);
+        ActionExecutor executor = new(uid, request.Volume with { Spec = decision.Input.SpecWithDiskSize }, options, agents, store);
         List<ReconcileEvent> events = [decision.StateEvent];
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];

@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Puts the record, the decision and the agents' words together into the status of a ReplicatedVolume.</summary>
+/// <summary>Builds the status of a ReplicatedVolume from the record, the plan and the agents' reports.</summary>
 public static class VolumeStatusBuilder
 {
     /// <param name="guestSocket">The path that a guest is given in place of the agent's own; null: the agent's own.</param>
@@ -64,7 +64,7 @@ public static class VolumeStatusBuilder
         };
     }
 
-    /// <summary>The path behind <c>?socket=</c>, and the export, of an agent's guest URI; null where it serves none.</summary>
+    /// <summary>Parses the agent's guest URI. Null: the agent does not serve the guest.</summary>
     public static (string Export, string Socket)? GuestOf(VolumeStatus? status)
     {
         const string prefix = "nbd+unix:///";
@@ -75,7 +75,7 @@ public static class VolumeStatusBuilder
             : null;
     }
 
-    /// <summary>A changed preference stays to be complied with until its node is primary, or nobody is preferred any more.</summary>
+    /// <summary>A changed primaryNode stays pending until that node is primary or the field is emptied.</summary>
     private static string ObservedPrimaryNode(VolumeInput input, VolumeRecord record)
     {
         string wanted = input.Spec.Placement.PrimaryNode;

@@ -2,13 +2,13 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Says when a checkpoint is due: asked for, by time, or because the buffer fills.</summary>
+/// <summary>Decides when a checkpoint is due: on request, by interval, or because the buffer fills.</summary>
 public static class CheckpointSchedule
 {
-    /// <summary>Of the limit: leaves room for the writes that arrive until the checkpoint has happened.</summary>
+    /// <summary>Fraction of the buffer limit. The rest is for writes that arrive before the checkpoint completes.</summary>
     public const double HighWater = 0.75;
 
-    /// <summary>A checkpoint under pressure that failed is not repeated in every round.</summary>
+    /// <summary>Minimum time before a failed checkpoint is retried.</summary>
     public static readonly TimeSpan ShortestGap = TimeSpan.FromMilliseconds(500);
 
     /// <returns>The reason; null: not due.</returns>

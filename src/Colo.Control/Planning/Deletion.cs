@@ -10,13 +10,13 @@ public enum NodeDeletionState
     /// <summary>Silent; may still hold a replica.</summary>
     Waiting,
 
-    /// <summary>Silent for the grace period: the deletion goes on, and the replica's files stay there until somebody removes them.</summary>
+    /// <summary>Unreachable for the whole grace period. The deletion continues and leaves the replica's files.</summary>
     GivenUp,
 }
 
 public sealed record NodeDeletion(string Node, NodeDeletionState State);
 
-/// <summary>How far a deletion has come. Finished when every action of the plan was done and nobody is waited for.</summary>
+/// <summary>A deletion is complete when all actions succeeded and no node is Waiting.</summary>
 public sealed record DeletionProgress(IReadOnlyList<NodeDeletion> Nodes)
 {
     public IEnumerable<string> Waiting => In(NodeDeletionState.Waiting);
@@ -26,7 +26,7 @@ public sealed record DeletionProgress(IReadOnlyList<NodeDeletion> Nodes)
     private IEnumerable<string> In(NodeDeletionState state) => Nodes.Where(n => n.State == state).Select(n => n.Node);
 }
 
-/// <summary>Deletes replica by replica, the record last: whoever finds a replica can look up what it belonged to.</summary>
+/// <summary>Deletes the replicas first and the record last, so that a remaining replica can still be identified.</summary>
 internal static class Deletion
 {
     public static VolumePlan Plan(VolumeInput input)

@@ -12,7 +12,7 @@ public enum FailoverVerdict
     Refused,
 }
 
-/// <param name="LosesWrites">The copy is known to miss acknowledged writes: only where a person accepted that.</param>
+/// <param name="LosesWrites">The copy is known to miss acknowledged writes. The user must have accepted that.</param>
 /// <param name="IsForced">A person accepts the loss of writes that the copy misses, also if the record does not know of any.</param>
 public sealed record FailoverDecision(
     FailoverVerdict Verdict, string Reason, RecoveryPoint RecoveryPoint, bool LosesWrites = false, bool IsForced = false)
@@ -22,14 +22,12 @@ public sealed record FailoverDecision(
 }
 
 /// <summary>
-/// Who may take over: the node that the record names as secondary, and only while it records InSync. A Stale or Syncing copy needs a
-/// person who names the volume's UID and accepts the loss. Then the newest complete copy that answers takes over, also if the record does not name it.
+/// Decides which replica may take over: only the recorded secondary, and only if it is InSync. A user can force a failover by giving the
+/// volume's UID. That promotes the newest complete copy that is reachable, even if the record does not name it.
 /// </summary>
 public static class FailoverPolicy
 {
     /// <summary>The primary is dead or faulted; may the secondary take over without being asked?</summary>
-    /// <param name="spec">Of the volume.</param>
-    /// <param name="record">The record.</param>
     /// <param name="survivor">The recorded secondary.</param>
     /// <param name="complete">What a forced failover would promote, for the reason of a refusal.</param>
     public static FailoverDecision Automatic(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null)
@@ -40,7 +38,7 @@ public static class FailoverPolicy
             : may;
     }
 
-    /// <summary>A person asks. A living primary does not hinder it: the term fences it, and no acknowledged write is lost.</summary>
+    /// <summary>Evaluates a user's request. The primary may still run: the new term fences it, so no acknowledged write is lost.</summary>
     public static FailoverDecision Requested(
         ReplicatedVolumeSpec spec, string uid, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor, ObservedReplica? complete, FailoverRequest request)
     {
@@ -77,7 +75,7 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
-    /// <summary>Nobody can stop a primary that serves alone and is out of reach; it stops by itself when it reads the record. Empty: it is in reach.</summary>
+    /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $"; {former.Node} cannot be reached: writes that it acknowledges until it reads the record are lost";
 

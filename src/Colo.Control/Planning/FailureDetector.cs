@@ -19,32 +19,29 @@ public enum PrimaryHealth
 public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Remaining, string Reason);
 
 /// <summary>
-/// Decides WHEN a takeover may be tried, from elapsed times of the observer's own clock and from what the surviving replica says of
-/// its connection. It never decides who may write: a wrong verdict costs a failover, not a byte.
+/// Decides when to try a failover, from local timeouts and the secondary's connection state. The record decides who may write, so a wrong
+/// verdict causes a needless failover but no data loss.
 /// </summary>
 public static class FailureDetector
 {
     /// <summary>
-    /// A frozen process keeps its TCP connections open, so the survivor's word cannot hold a takeover for ever; a slow control
-    /// path with a living data path deserves more patience than a lost connection.
+    /// The timeout is longer while replication is still connected. It is finite, because a frozen process keeps its connections open.
     /// </summary>
     public const int TimeoutFactorWhileConnected = 2;
 
     /// <summary>
-    /// An agent that ended in order is being restarted or upgraded, which takes longer than a heartbeat timeout; its guests keep their place
-    /// and wait. One that does not come back has to be replaced all the same.
+    /// Timeout after a graceful stop. A restart or upgrade takes longer than the heartbeat timeout, and guests wait for it.
     /// </summary>
     public static readonly TimeSpan RestartTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// An agent answers only after it has opened its replicas, so a missing one is gone, or was released for a switchover that nobody completed.
-    /// The time is for opening the released one again.
+    /// An agent opens its replicas before it answers. So a missing replica is lost, or was released by an unfinished switchover. This
+    /// timeout leaves time to reopen a released replica.
     /// </summary>
     public static readonly TimeSpan MissingReplicaTimeout = TimeSpan.FromSeconds(3);
 
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node; null where there is none.</param>
-    /// <param name="heartbeatTimeout">spec.failover.heartbeatTimeout.</param>
     /// <param name="mayHoldData">The record says that the primary holds data: a missing replica is a lost one, not one to be created.</param>
     public static PrimaryVerdict Evaluate(ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
     {
@@ -79,7 +76,7 @@ public static class FailureDetector
         });
     }
 
-    /// <summary>A disk that hangs answers nothing, while its agent answers all the time: the probe of the pool is the disk's heartbeat.</summary>
+    /// <summary>The agent keeps answering while its disk hangs, so the pool's probe serves as the disk's heartbeat.</summary>
     private static PrimaryVerdict EvaluateDisk(ObservedReplica primary, TimeSpan heartbeatTimeout)
     {
         if (primary.PoolFailingFor is not { } failing)

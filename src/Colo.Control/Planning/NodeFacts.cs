@@ -3,10 +3,10 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>A storage pool of a node.</summary>
-/// <param name="FreeBytes">What new replicas may still take: the smaller of what is free and of what is not promised to other replicas.</param>
+/// <param name="FreeBytes">Space for new replicas: the smaller of free space and unreserved space.</param>
 public sealed record PoolFacts(long FreeBytes, bool Healthy = true);
 
-/// <summary>What is known of a node that could hold a replica. A node that nobody lists does not exist (any more).</summary>
+/// <summary>Placement's input for one node. A node that is not listed counts as removed.</summary>
 public sealed record NodeFacts(string Name)
 {
     private static readonly Dictionary<string, string> NoLabels = [];
@@ -16,10 +16,10 @@ public sealed record NodeFacts(string Name)
 
     public bool AgentAnswers { get; init; }
 
-    /// <summary>False: cordoned. Keeps what it has, except the role of a primary, which moves away without loss.</summary>
+    /// <summary>False: cordoned. The node keeps its replicas, but its primaries are switched over.</summary>
     public bool Schedulable { get; init; } = true;
 
-    /// <summary>Shall hold no replica: gets none, and a secondary moves away.</summary>
+    /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
 
     /// <summary>By name; only those that the node has.</summary>
@@ -43,7 +43,7 @@ public sealed record NodeFacts(string Name)
     public long NeededBytes(ReplicatedVolumeSpec spec) =>
         spec.Size.Bytes + (spec.EffectiveCheckpointInterval is not null && !HasBufferMemory(spec) ? Math.Min(spec.Buffer.SizeLimit.Bytes, spec.Size.Bytes) : 0);
 
-    /// <summary>Also if an older agent does not say.</summary>
+    /// <summary>Also true if an older agent does not report its memory.</summary>
     public bool HasBufferMemory(ReplicatedVolumeSpec spec) =>
         spec.Buffer.Medium == BufferMedium.Memory && !(FreeBufferMemoryBytes < spec.Buffer.SizeLimit.Bytes);
 

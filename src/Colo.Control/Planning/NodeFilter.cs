@@ -2,13 +2,13 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Which nodes cannot hold a replica of a volume, and why; nodes with the same reason are named together.</summary>
+/// <summary>Rejects nodes that cannot hold a replica, and groups them by reason.</summary>
 internal sealed class NodeFilter
 {
     /// <summary>A node is its own domain of this label, whether it carries it or not.</summary>
     private const string HostnameLabel = "kubernetes.io/hostname";
 
-    /// <summary>An Event and a condition hold a kilobyte; beyond that a count says as much.</summary>
+    /// <summary>Keeps the message within the 1 KiB of an Event.</summary>
     private const int MaxNames = 10;
 
     private readonly SortedDictionary<string, List<string>> nodesOf = new(StringComparer.Ordinal);

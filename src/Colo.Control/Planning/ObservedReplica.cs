@@ -3,8 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What one node's agent last said of this volume, and for how long it has been silent since.</summary>
-/// <param name="Node">Its name, as the record spells it.</param>
+/// <summary>One node's replica, as its agent last reported it.</summary>
 /// <param name="SilentFor">By the observer's own monotonic clock; zero: it answered just now.</param>
 public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 {
@@ -17,7 +16,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     public string Silence =>
         $"{Node} has not answered since {(LastSeen is { } at ? at.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) : "the control plane started")}";
 
-    /// <summary>The last that its agent said was that it was told to end: a restart or an upgrade, so it will be back.</summary>
+    /// <summary>The agent announced its shutdown, so it is probably restarting.</summary>
     public bool StoppedGracefully { get; init; }
 
     public Role Role { get; init; }
@@ -44,13 +43,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the node that it replicates to, or last did; null: unknown, or none.</summary>
     public string? PeerNode { get; init; }
 
-    /// <summary>Primary: why its secondary is not attached, in the words of the last attempt; empty: nothing is known.</summary>
+    /// <summary>Primary: the error of the last attempt to attach the secondary, or empty.</summary>
     public string AttachFailure { get; init; } = "";
 
     /// <summary>Acknowledgements of writes are being held.</summary>
     public bool Suspended { get; init; }
 
-    /// <summary>Why, in the words of the agent.</summary>
     public string SuspendedReason { get; init; } = "";
 
     /// <summary>0 to 1 while a copy runs.</summary>
@@ -68,7 +66,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the limit of the verify that runs or ran last, 0: none; null: its agent cannot verify.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
-    /// <summary>Secondary: it is being filled, and what it held before can still be promoted by force.</summary>
+    /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
     /// <summary>Not attached, or being filled: the generation of the complete content that it can give. Empty: unknown, or it has none.</summary>
@@ -113,7 +111,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>For how long the pool that holds this volume has failed its probe, by the observer's own clock; null: it does not fail.</summary>
     public TimeSpan? PoolFailingFor { get; init; }
 
-    /// <summary>What the probe says.</summary>
     public string? PoolFault { get; init; }
 
     public bool IsPrimaryOf(long term) => Answers && Role == Role.Primary && Term == term;
@@ -125,7 +122,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone or ReplicaState.FailingOver
             or ReplicaState.FailoverFailed or ReplicaState.Done;
 
-    /// <summary>A secondary that fills up through its primary's copy says Running itself; only the primary knows of the copy.</summary>
+    /// <summary>A secondary may report Running during a resync. Only the primary reports the progress.</summary>
     public static ObservedReplica Reported(string node, VolumeStatus status, TimeSpan sinceCheckpoint) => new(node, TimeSpan.Zero)
     {
         Role = Choice.Known(status.Role, Role.None),

@@ -9,7 +9,7 @@ public static class Placement
     /// zones are preferred.</summary>
     public const string ZoneLabel = "topology.kubernetes.io/zone";
 
-    /// <summary>Of nodes of which nothing but the name is known: the control plane of one machine.</summary>
+    /// <summary>Chooses by name only, for `coloctl local`.</summary>
     /// <param name="nodes">Candidates in order of preference.</param>
     /// <exception cref="PlacementException">the spec names a node that is none of them, or there are fewer than two.</exception>
     public static (string Primary, string Secondary) Choose(PlacementSpec placement, IReadOnlyList<string> nodes)
@@ -37,7 +37,7 @@ public static class Placement
         NodeFilter filter = new();
         List<NodeFacts> usable = [.. nodes.Where(n => filter.Admits(n, spec))];
 
-        // A primary that leaves a secondary no place is no choice, however well it fits itself.
+        // Skip a primary for which no secondary fits.
         foreach (NodeFacts primary in usable
             .OrderByDescending(n => n.Name == spec.Placement.PrimaryNode)
             .ThenBy(n => n.Name == spec.Placement.SecondaryNode)
@@ -54,7 +54,7 @@ public static class Placement
         throw new PlacementException(Text("two nodes are needed", spec, filter, usable, nodes.Count));
     }
 
-    /// <summary>A place for the second copy of a volume that a primary serves.</summary>
+    /// <summary>Chooses a new node for the secondary of a running volume.</summary>
     /// <param name="leaving">The node that the copy leaves; null: there was none.</param>
     /// <exception cref="PlacementException">there is none; the message names each node and why it was refused.</exception>
     public static string ChooseSecondary(string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
@@ -84,7 +84,7 @@ public static class Placement
             .FirstOrDefault();
     }
 
-    /// <summary>Among equals, each volume draws its own: many volumes made at once do not all land on the node that sorts first.</summary>
+    /// <summary>Breaks ties per volume, so that volumes created together spread over the nodes.</summary>
     internal static uint StableHash(string uid, string node)
     {
         // FNV-1a: the same in each process, unlike string.GetHashCode.

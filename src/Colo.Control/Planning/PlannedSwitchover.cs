@@ -1,8 +1,8 @@
 using Colo.Contracts;
 namespace Colo.Control;
 
-/// <summary>A change of primary without loss that somebody wants.</summary>
-/// <param name="Asked">By a person's request, which is told what becomes of it; otherwise it is done when it can be done.</param>
+/// <summary>A pending switchover: requested by a user, or caused by a cordon, an exclusion or a change of the spec.</summary>
+/// <param name="IsRequested">A user waits for the result. Otherwise the switchover runs whenever it becomes possible.</param>
 internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
     /// <summary>Null: the primary is to stay where it is.</summary>

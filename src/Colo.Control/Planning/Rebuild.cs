@@ -19,11 +19,12 @@ public enum RebuildStep
 
 public sealed record RebuildProgress(RebuildStep Step, string Reason);
 
-/// <summary>A person requests that a node's copy is filled again. The former content is not deleted first: if the primary dies meanwhile, it may be the
-/// only complete copy.</summary>
+/// <summary>
+/// Plans a requested full resync. The old content is not deleted first, because it may be the only complete copy if the primary fails.
+/// </summary>
 internal static class Rebuild
 {
-    /// <summary>Asked for only while the primary serves under the record's term.</summary>
+    /// <summary>Call this only while the primary serves under the record's term.</summary>
     public static RebuildProgress Locate(string node, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (node == record.Primary)
@@ -50,7 +51,7 @@ internal static class Rebuild
             : new(RebuildStep.Fill, $"everything is copied to {node} again. Until that ends, only {primary.Node} has a complete copy");
     }
 
-    /// <summary>False: the primary's content has not gone on from the secondary's, as far as both are known.</summary>
+    /// <summary>False: the known generation IDs show that the primary's content does not descend from the secondary's.</summary>
     private static bool Descends(ObservedReplica primary, ObservedReplica secondary)
     {
         string? latest = secondary.Content.Length > 0 ? secondary.Content : secondary.FormerContents.FirstOrDefault();

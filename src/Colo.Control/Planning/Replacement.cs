@@ -3,9 +3,8 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Finds the second copy another node when its own will not come back, or shall hold none. Only beside a primary that serves under the
-/// record's term: then the copy that is given up is not the only one. The record is changed first. From then on the copy that was left is promoted only
-/// if a person forces a failover. It is deleted when the new one is in sync, not before.
+/// Moves the secondary off a lost or excluded node. The primary must be serving under the record's term, so that the old copy is not the
+/// only one. After the record changes, only a forced failover promotes the old copy. It is deleted when the new one is in sync.
 /// </summary>
 public static class Replacement
 {
@@ -44,7 +43,7 @@ public static class Replacement
         try
         {
             refusal = "";
-            return Placement.ChooseSecondary(input.Uid, input.AsMade, record.Primary, record.Secondary, input.Candidates!);
+            return Placement.ChooseSecondary(input.Uid, input.SpecWithDiskSize, record.Primary, record.Secondary, input.Candidates!);
         }
         catch (PlacementException e)
         {
@@ -53,8 +52,9 @@ public static class Replacement
         }
     }
 
-    /// <summary>The attached copy is let go of before the record is changed: a primary records its own secondary at the end of a copy, and
-    /// would put the former one back.</summary>
+    /// <summary>
+    /// Detaches before it changes the record. Otherwise the primary would record the old secondary again at the end of a resync.
+    /// </summary>
     public static VolumeAction Step(VolumeRecord record, ObservedReplica primary, string target, string reason) =>
         IsAttached(primary)
             ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
@@ -66,7 +66,7 @@ public static class Replacement
 
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
-    /// <summary>What nodes other than the recorded two still hold, or are held responsible for.</summary>
+    /// <summary>Deletes the replicas on nodes that the record does not name.</summary>
     public static IEnumerable<VolumeAction> Leftovers(VolumeInput input, VolumeRecord record) =>
         from node in input.Nodes
         where node.Answers && node.Node != record.Primary && node.Node != record.Secondary

@@ -22,8 +22,8 @@ public enum SwitchoverStep
 public sealed record SwitchoverProgress(SwitchoverStep Step, string Reason);
 
 /// <summary>
-/// A switchover without loss, found anew in each round from the record and what the agents say, so that it survives the death of
-/// whoever drives it: before the swap it may be given up (the primary is prepared again), after it it is completed.
+/// Derives the next step of a switchover from the record and the agents' reports, so it survives a crash of the control plane. Before the
+/// record changes, the switchover can be aborted. Afterwards it is completed.
 /// </summary>
 public static class Switchover
 {

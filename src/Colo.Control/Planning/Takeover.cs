@@ -8,10 +8,8 @@ namespace Colo.Control;
 /// </summary>
 internal static class Takeover
 {
-    /// <param name="record">The record.</param>
     /// <param name="candidate">As its agent reports it. It is the recorded secondary, unless a person forced an older copy into service.</param>
-    /// <param name="asked">What is to be served.</param>
-    /// <param name="reason">For people.</param>
+    /// <param name="asked">The requested recovery point.</param>
     /// <param name="isDrained">The primary has stopped serving in order: both copies are equal, and it can be attached at once.</param>
     /// <param name="isForced">A person accepts the loss of writes that the candidate misses.</param>
     public static VolumeAction[] Steps(
@@ -47,7 +45,7 @@ internal static class Takeover
         new VolumeAction.CheckCandidate(candidate.Node, term, point, isForced),
     ];
 
-    /// <summary>An agent promotes only what was started: a copy that lost its primary and began anew was not.</summary>
+    /// <summary>An agent promotes only a started replica. A secondary that restarted without its primary is only prepared.</summary>
     public static VolumeAction[] Started(ObservedReplica candidate) =>
         candidate.State == ReplicaState.Prepared ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, WithoutResync: true)] : [];
 

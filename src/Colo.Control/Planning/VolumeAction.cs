@@ -2,10 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// One thing to do. A plan's actions are done in their order; the first that fails ends the round, and the next round is planned
-/// from what is then observed. Each may be repeated without harm.
-/// </summary>
+/// <summary>One idempotent step of a plan. Actions run in order, and the first failure ends the reconcile.</summary>
 public abstract record VolumeAction
 {
     private protected VolumeAction()
@@ -28,17 +25,17 @@ public abstract record VolumeAction
     /// <param name="MustExist">The record says that this node holds data: an empty new replica must not pass for it.</param>
     public sealed record PrepareSecondary(string Node, long Term, string PrimaryNode, bool MustExist = false) : VolumeAction;
 
-    /// <param name="WithoutResync">No copy follows: the replica is to be promoted with what it holds. Otherwise its primary will fill it.</param>
+    /// <param name="WithoutResync">The replica will be promoted with its current content.</param>
     public sealed record StartSecondary(string Node, long Term, bool WithoutResync = false) : VolumeAction;
 
-    /// <param name="IsFull">Everything is copied, whatever both copies know of each other.</param>
+    /// <param name="IsFull">Copy all blocks, not only the changed ones.</param>
     public sealed record StartPrimary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
     /// <summary>The primary connects to a started secondary and brings it in sync. Unless everything is to be copied, the primary decides how much.</summary>
     /// <param name="IsFull">As for <see cref="StartPrimary"/>.</param>
     public sealed record AttachSecondary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
-    /// <summary>The primary lets go of its secondary: Stale is recorded before it acknowledges another write.</summary>
+    /// <summary>The primary records Stale before it acknowledges another write.</summary>
     public sealed record DetachSecondary(string Node, long Term) : VolumeAction;
 
     /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>

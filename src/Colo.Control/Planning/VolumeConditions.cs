@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What a state is called to the outside: the phase and the conditions.</summary>
+/// <summary>Maps a <see cref="VolumeState"/> to the phase and the conditions of the status.</summary>
 public static class VolumeConditions
 {
     public static VolumePhase PhaseOf(VolumeState state, VolumeRecord? record, ObservedReplica? primary)

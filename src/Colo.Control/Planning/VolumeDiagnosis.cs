@@ -2,10 +2,10 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What is the case with a recorded volume, and what was found on the way to that: the plan is made from it.</summary>
+/// <summary>Determines the <see cref="VolumeState"/> of a volume that has a record, and keeps the findings that the plan needs.</summary>
 internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primary, ObservedReplica? Secondary, PrimaryVerdict Verdict)
 {
-    /// <summary>Differs from <see cref="State"/> where an invalid spec keeps it from being acted upon: the phase stays honest.</summary>
+    /// <summary>The state if the spec were valid. The phase is derived from it.</summary>
     public VolumeState Underlying { get; private init; }
 
     public PlannedSwitchover? PlannedSwitchover { get; private init; }
@@ -23,7 +23,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
     public string? ReplacementNode { get; private init; }
 
-    /// <summary>Why a copy that should move does not; empty: it need not, or it does.</summary>
+    /// <summary>Why the secondary cannot move although it should. Otherwise empty.</summary>
     public string ReplacementRefusal { get; private init; } = "";
 
     public string? SpecFault { get; private init; }
@@ -57,7 +57,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         return found.WithSpec(input, record);
     }
 
-    /// <summary>Who may serve comes before everything else.</summary>
+    /// <summary>A change of primary has priority over all other states.</summary>
     private static VolumeState? DiagnoseTakeover(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, PrimaryVerdict verdict,
         SwitchoverProgress? switchover, FailoverDecision? failover)
@@ -92,7 +92,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
         if (primary.Role == Role.Secondary)
         {
-            // Only a record can have made a secondary the primary: whoever wrote it may have died before the promotion.
+            // The control plane changed the record, and may have crashed before the promotion.
             return VolumeState.Promoting;
         }
 
@@ -111,7 +111,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             return VolumeState.SecondaryLost;
         }
 
-        // One that is faulted is opened again: the fault may have been of the moment.
+        // Reopen a faulted replica, because the fault may be transient.
         if (!secondary.IsSecondaryOf(record.Term) || secondary.State is ReplicaState.Faulted or ReplicaState.Absent or ReplicaState.Fenced or ReplicaState.Done)
         {
             return VolumeState.SecondaryUnprepared;
@@ -140,7 +140,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         };
     }
 
-    /// <summary>Beside a primary that serves: the second copy may have to move to another node, or be filled again.</summary>
+    /// <summary>Checks whether the secondary must move or be rebuilt. The primary is serving.</summary>
     private VolumeDiagnosis WithChangesOfCopies(VolumeInput input, VolumeRecord record)
     {
         if (Replacement.IsMisattached(record, Primary))
@@ -169,7 +169,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         return this with { Rebuild = rebuild, State = rebuild.Step == RebuildStep.Refused ? State : VolumeState.Rebuilding };
     }
 
-    /// <summary>An invalid spec stops nothing that keeps the guest served, and begins nothing else.</summary>
+    /// <summary>An invalid spec blocks all actions except those that keep the guest served.</summary>
     private VolumeDiagnosis WithSpec(VolumeInput input, VolumeRecord record)
     {
         if (SpecValidation.OfExisting(input.Spec) is { } fault)

@@ -3,18 +3,17 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>Everything that a decision is made from. No clock, no I/O: the same input gives the same plan.</summary>
-/// <param name="Uid">The volume's UID.</param>
 /// <param name="Record">The record; null where there is none yet.</param>
-/// <param name="Nodes">One view a node that has, or may have, to do with the volume; where there are no candidates: all nodes, in order of
-/// preference for a first placement.</param>
+/// <param name="Nodes">The nodes that may hold a replica. Without candidates: all nodes, in order of preference.</param>
 public sealed record VolumeInput(
     string Uid, ReplicatedVolumeSpec Spec, VolumeRecord? Record, IReadOnlyList<ObservedReplica> Nodes, VolumeIntent Intent)
 {
-    /// <summary>All nodes of the cluster, as just listed; null: the nodes are those that have views, and none comes or goes. A node that is
-    /// missing here is taken for removed, so this must not be given before the list is complete.</summary>
+    /// <summary>
+    /// All nodes of the cluster. The list must be complete, because a missing node counts as removed. Null: the nodes are fixed.
+    /// </summary>
     public IReadOnlyList<NodeFacts>? Candidates { get; init; }
 
-    /// <summary>Nodes that are held responsible for a replica, whatever their agents say: they are asked to delete it.</summary>
+    /// <summary>Nodes that have a finalizer on the volume. They get a delete call even if they report no replica.</summary>
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>The highest revision of the record that was ever seen, by this process or in a report of an agent that is silent now.</summary>
@@ -23,7 +22,7 @@ public sealed record VolumeInput(
     /// <summary>The newest record that this process has read or written.</summary>
     public VolumeRecord? NewestRecord { get; init; }
 
-    /// <summary>spec.placement.primaryNode as it was when it was last complied with; null: unknown.</summary>
+    /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
     /// <summary>For how long a node must have been silent before a deletion goes on without it; null: for ever.</summary>
@@ -44,7 +43,7 @@ public sealed record VolumeInput(
     public ByteQuantity? DiskSize => Nodes.FirstOrDefault(n => n.SizeBytes > 0) is { } made ? new ByteQuantity(made.SizeBytes) : DiskSizeBefore;
 
     /// <summary>The spec with the size that the disk has, if there is one.</summary>
-    public ReplicatedVolumeSpec AsMade => DiskSize is { } made ? Spec with { Size = made } : Spec;
+    public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
 
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
 

@@ -2,12 +2,12 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What a person asked for beyond the spec. Kept durably by the caller until the plan reports it finished or refused.</summary>
+/// <summary>The user's pending requests. The caller stores them until they are fulfilled or refused.</summary>
 public sealed record VolumeIntent
 {
     public static readonly VolumeIntent None = new();
 
-    /// <summary>A request that nobody takes up for so long expires: the person may have acted otherwise by then. The commands wait as long.</summary>
+    /// <summary>A request expires if it does not start within this time, because the user may have acted otherwise by then.</summary>
     public static readonly TimeSpan RequestLifetime = TimeSpan.FromMinutes(1);
 
     /// <summary>The node that shall become primary without loss.</summary>

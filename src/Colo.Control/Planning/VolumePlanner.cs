@@ -3,12 +3,12 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Spec, record and observations in; what to do next out. It keeps nothing between rounds: everything that must survive is in the
-/// record, with the agents, or in the intent, so that it can die between any two actions.
+/// A pure function from spec, record and observations to the next actions. It has no state, so the control plane may crash between any two
+/// actions.
 /// </summary>
 public static class VolumePlanner
 {
-    /// <summary>How soon to look again while something is under way, and where nothing is.</summary>
+    /// <summary>Delays until the next reconcile: during an operation, and otherwise.</summary>
     public static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(100);
     public static readonly TimeSpan IdleRecheck = TimeSpan.FromMilliseconds(500);
 
@@ -200,7 +200,7 @@ public static class VolumePlanner
                 [prepare, .. Connect(record, primary, startSecondary: true)]);
     }
 
-    /// <summary>The secondary before the primary, always: the primary's Start refuses otherwise.</summary>
+    /// <summary>The secondary must start first, or the primary rejects its Start call.</summary>
     private static VolumeAction[] Connect(VolumeRecord record, ObservedReplica primary, bool startSecondary)
     {
         VolumeAction join = primary.State == ReplicaState.Prepared
@@ -235,7 +235,7 @@ public static class VolumePlanner
         : input.Intent.Failover is { RecoveryPoint: { } asked } request && request.OfTerm == input.Record.Term - 1 ? asked
         : input.Spec.EffectiveRecoveryPoint);
 
-    /// <summary>As far as it can still be seen when the record was swapped already: what drained a node is not written anywhere.</summary>
+    /// <summary>The target, if it is still known after the record changed. A switchover caused by a cordon is not stored.</summary>
     private static string? SwitchoverTarget(VolumeInput input) =>
         input.Intent.SwitchOverTo ?? (input.PrimaryNodeBefore is { } before && before != input.Spec.Placement.PrimaryNode ? input.Spec.Placement.PrimaryNode : null);
 

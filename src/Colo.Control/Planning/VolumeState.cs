@@ -2,13 +2,13 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What is the case with a volume. The table in README.md is this enum; <see cref="VolumePlanner"/> switches over it.</summary>
+/// <summary>The states that <see cref="VolumePlanner"/> distinguishes. README.md describes each one.</summary>
 public enum VolumeState
 {
     Unrecorded,
     Unplaced,
 
-    /// <summary>The record is gone, or an old copy of it was restored; the replicas know better.</summary>
+    /// <summary>The record is missing, or is older than the replicas.</summary>
     RecordLost,
     Deleting,
     SwitchingOver,
@@ -34,11 +34,10 @@ public enum VolumeState
     Protected,
 }
 
-/// <summary>What the reconciler decided in one round.</summary>
-/// <param name="State">What it saw.</param>
+/// <summary>The decision of one reconcile.</summary>
 /// <param name="Actions">What to do now, in order; empty: wait.</param>
-/// <param name="Message">Why, in one sentence for people.</param>
-/// <param name="RecheckAfter">When nothing else happens, look again then.</param>
+/// <param name="Message">The reason, for the status.</param>
+/// <param name="RecheckAfter">Delay until the next reconcile.</param>
 public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> Actions, string Message, TimeSpan RecheckAfter)
 {
     public VolumePhase Phase { get; init; }
@@ -54,28 +53,28 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Both copies are equal and attached: they can be checkpointed and compared.</summary>
     public bool IsInSync => State is VolumeState.Protected or VolumeState.CheckpointMissing;
 
-    /// <summary>Done if the candidate refuses to become primary: the one that was stopped for it serves again. Null: nothing was stopped.</summary>
+    /// <summary>Reopens the former primary if the candidate refuses. Null: there is nothing to reopen.</summary>
     public VolumeAction? IfRefused { get; init; }
 
-    /// <summary>What became of a switchover that was asked for; null: none was.</summary>
+    /// <summary>Null: no switchover was requested.</summary>
     public SwitchoverProgress? Switchover { get; init; }
 
-    /// <summary>What became of a failover that was asked for; null: none was.</summary>
+    /// <summary>Null: no failover was requested.</summary>
     public FailoverDecision? Failover { get; init; }
 
-    /// <summary>What became of the request to fill a copy again; null: there was none, or the volume is busy with something else.</summary>
+    /// <summary>Null: no resync was requested, or another operation has priority.</summary>
     public RebuildProgress? Rebuild { get; init; }
 
     public DeletionProgress? Deletion { get; init; }
 
-    /// <summary>The node that is to become primary, by a request or by a plan; null: nobody.</summary>
+    /// <summary>The target of a pending switchover.</summary>
     public string? TargetPrimary { get; init; }
 
     /// <summary>What in the spec is not, or cannot be, applied; null: nothing.</summary>
     public UnappliedSpec? Unapplied { get; init; }
 }
 
-/// <summary>Why a spec is not what is the case.</summary>
+/// <summary>Why a part of the spec is not applied.</summary>
 /// <param name="Reason">One word in CamelCase.</param>
 public sealed record UnappliedSpec(string Reason, string Message)
 {

@@ -3,11 +3,10 @@ using k8s.Models;
 namespace Colo.Operator.Agents;
 
 /// <summary>
-/// What an agent's Lease says: which node, where its gRPC listener is. The Lease is discovery and heartbeat at once; its times are never
-/// compared with this machine's clock, only that it changed is a sign of life.
+/// An agent's Lease, used for discovery and as a heartbeat. Only changes count. Its times are never compared with the local clock.
 /// </summary>
 /// <param name="Renewal">Opaque; another value than before is one more sign of life.</param>
-/// <param name="IsStopping">The agent was told to end, in order: a restart or an upgrade.</param>
+/// <param name="IsStopping">The agent is shutting down gracefully.</param>
 public sealed record AgentLease(string Node, string GrpcAddress, string Version, string Renewal, bool IsStopping = false)
 {
     /// <summary>Stands before the node's name. An admission policy lets an agent write only the Lease with the name of its own node, so that name says

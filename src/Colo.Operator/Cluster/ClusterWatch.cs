@@ -10,15 +10,14 @@ using k8s.Models;
 namespace Colo.Operator.Cluster;
 
 /// <summary>
-/// What the operator sees of the cluster: volumes, nodes and the agents' Leases by informers, the agents themselves by their streams. Turns
-/// every change into keys of volumes to look at; decides nothing. Runs on leader and standby alike, so that a new leader has seen for
-/// itself for how long each agent is silent.
+/// Watches volumes, nodes, Leases and agents, and queues the affected volumes. It also runs on standbys, so that a new leader already knows
+/// how long each agent has been unreachable.
 /// </summary>
 public sealed class ClusterWatch : IDisposable
 {
-    /// <summary>Shorter than the shortest useful heartbeatTimeout leaves: a dead node's silence is counted meanwhile.</summary>
-    private static readonly TimeSpan FirstWord = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan FirstWordCheck = TimeSpan.FromMilliseconds(50);
+    /// <summary>How long startup waits for the agents. It is below a typical heartbeatTimeout, which runs meanwhile.</summary>
+    private static readonly TimeSpan FirstReportTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan FirstReportCheck = TimeSpan.FromMilliseconds(50);
 
     private readonly IReadOnlyList<Informer<ReplicatedVolume>> volumes;
     private readonly Informer<V1Lease> leases;
@@ -57,11 +56,12 @@ public sealed class ClusterWatch : IDisposable
 
     public AgentWatcher Agents => watcher;
 
-    /// <summary>Completes when all that there was at the beginning has been seen.</summary>
+    /// <summary>Completes when all informers have synced.</summary>
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
 
-    /// <summary>Completes once every agent with a Lease has answered, or had the time to: whoever works before that takes living nodes for
-    /// silent ones and tells everybody so. A standby has been through it long before it leads.</summary>
+    /// <summary>
+    /// Completes when every agent has answered or timed out. An earlier reconcile would report healthy nodes as unreachable.
+    /// </summary>
     public Task Heard => heard.Task;
 
     public IEnumerable<Resource<ReplicatedVolume>> Volumes => volumes.SelectMany(v => v.List());
@@ -83,9 +83,9 @@ public sealed class ClusterWatch : IDisposable
     {
         await Synced.WaitAsync(token);
         long start = time.GetTimestamp();
-        while (watcher.Nodes.Any(n => !watcher.Describe(n).Answers) && time.GetElapsedTime(start) < FirstWord)
+        while (watcher.Nodes.Any(n => !watcher.Describe(n).Answers) && time.GetElapsedTime(start) < FirstReportTimeout)
         {
-            await Task.Delay(FirstWordCheck, time, token);
+            await Task.Delay(FirstReportCheck, time, token);
         }
 
         heard.SetResult();
@@ -112,7 +112,7 @@ public sealed class ClusterWatch : IDisposable
             return;
         }
 
-        // That a Lease is there is no sign of life: its agent may be dead for long. That it changed under our eyes is one.
+        // A Lease outlives its agent, so only an observed renewal is a heartbeat.
         watcher.Set(now.Node, now.GrpcAddress);
         if (before is not null && before.Renewal != now.Renewal)
         {
@@ -121,7 +121,7 @@ public sealed class ClusterWatch : IDisposable
 
         if (before?.IsStopping != now.IsStopping)
         {
-            watcher.HeardWhetherStopping(now.Node, now.IsStopping);
+            watcher.SetStopping(now.Node, now.IsStopping);
         }
     }
 

@@ -6,10 +6,7 @@ using k8s.Models;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>
-/// The nodes as placement sees them: labels and cordons from the API, pools and life from the agents, how many replicas each holds from the
-/// volumes. Put together anew at most once a second, whatever the number of rounds that ask.
-/// </summary>
+/// <summary>Collects placement's input from Nodes, agents and volumes. The result is cached for a second.</summary>
 public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 {
     /// <summary>On a Node, with the value "true": no replica shall be there.</summary>
@@ -18,12 +15,12 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     private static readonly TimeSpan Freshness = TimeSpan.FromSeconds(1);
 
     /// <summary>For an agent that was asked to create a copy and never reports it.</summary>
-    private static readonly TimeSpan LongestPromise = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan ReservationTimeout = TimeSpan.FromMinutes(1);
 
     private readonly Lock guard = new();
 
-    /// <summary>Room of nodes for copies that they do not report yet.</summary>
-    private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long Since)> promises = [];
+    /// <summary>Space reserved for replicas that the agents do not report yet.</summary>
+    private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long Since)> reservations = [];
     private ImmutableArray<NodeFacts>? latest;
     private long madeAt;
 
@@ -41,17 +38,15 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         }
     }
 
-    /// <summary>Volumes that are placed at the same time must not all count on the same room.</summary>
-    /// <param name="uid">Of the volume.</param>
-    /// <param name="spec">Of the volume.</param>
+    /// <summary>Reserves space, so that concurrent placements do not overcommit a pool.</summary>
     /// <param name="names">The nodes that are to get a copy.</param>
-    /// <returns>False if others have taken the room since the nodes were chosen. Nothing is promised then.</returns>
-    public bool TryPromise(string uid, ReplicatedVolumeSpec spec, IEnumerable<string> names)
+    /// <returns>False: other volumes took the space since planning. Nothing is reserved.</returns>
+    public bool TryReserve(string uid, ReplicatedVolumeSpec spec, IEnumerable<string> names)
     {
         lock (guard)
         {
             string[] nodes = [.. names.Where(n => !Reports(n, uid))];
-            if (nodes.Count(n => promises.Remove((n, uid))) > 0)
+            if (nodes.Count(n => reservations.Remove((n, uid))) > 0)
             {
                 // The volume may have grown since.
                 latest = null;
@@ -65,7 +60,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
             foreach (string node in nodes)
             {
-                promises[(node, uid)] = (spec, time.GetTimestamp());
+                reservations[(node, uid)] = (spec, time.GetTimestamp());
             }
 
             latest = [.. facts.Select(f => nodes.Contains(f.Name) ? f.WithCopyOf(spec) : f)];
@@ -88,9 +83,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private ImmutableArray<NodeFacts> Make()
     {
-        foreach ((string Node, string Uid) kept in promises.Where(p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > LongestPromise).Select(p => p.Key).ToList())
+        foreach ((string Node, string Uid) kept in reservations.Where(p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
         {
-            promises.Remove(kept);
+            reservations.Remove(kept);
         }
 
         Dictionary<string, V1Node> nodes = cluster.Nodes.ToDictionary(n => n.Metadata.Name, n => n.Value, StringComparer.Ordinal);
@@ -125,7 +120,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             FreeVolumes = agent.Status is { HasFreeVolumes: true } reported ? reported.FreeVolumes : null,
             Pools = (agent.Status?.Pools ?? []).ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name]), StringComparer.Ordinal),
         };
-        return promises.Where(p => p.Key.Node == name).Aggregate(facts, (f, p) => f.WithCopyOf(p.Value.Spec));
+        return reservations.Where(p => p.Key.Node == name).Aggregate(facts, (f, p) => f.WithCopyOf(p.Value.Spec));
     }
 
     /// <summary>A new volume is reported at once, and the sum for its pool later.</summary>

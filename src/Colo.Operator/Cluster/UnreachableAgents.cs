@@ -4,15 +4,12 @@ using Colo.Control;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>
-/// Agents that renew their Lease and cannot be talked to: not dead, and nothing for the failure detector, but for a person, who is told
-/// why (certificates above all).
-/// </summary>
+/// <summary>Explains in the status why agents that renew their Lease are unreachable. Usually the cause is a certificate.</summary>
 internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time, AgentTls? tls = null)
 {
     public const string Reason = "AgentUnreachable";
 
-    private const int MostNamed = 3;
+    private const int MaxNames = 3;
     private static readonly TimeSpan RenewsWithin = TimeSpan.FromSeconds(3);
 
     /// <summary>A restart is over by then.</summary>
@@ -28,9 +25,9 @@ internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time,
             return status;
         }
 
-        // Agents that refuse us only hang up. Where our own certificate is the reason, it is the first thing to read.
-        string text = string.Join("; ", new[] { tls?.OwnFault() }.OfType<string>().Concat(faults.Take(MostNamed)))
-            + (faults.Length > MostNamed ? $"; and {faults.Length - MostNamed} more" : "");
+        // An agent that rejects the operator's certificate only closes the connection, so report that cause first.
+        string text = string.Join("; ", new[] { tls?.OwnFault() }.OfType<string>().Concat(faults.Take(MaxNames)))
+            + (faults.Length > MaxNames ? $"; and {faults.Length - MaxNames} more" : "");
         return status with
         {
             Message = $"{status.Message}; {text}",

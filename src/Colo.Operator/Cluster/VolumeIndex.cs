@@ -4,7 +4,7 @@ using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>Which volumes something concerns that happened to a node or to a replica. Safe for several threads.</summary>
+/// <summary>Finds volumes by node or UID. Thread-safe.</summary>
 public sealed class VolumeIndex
 {
     private readonly Lock guard = new();

@@ -4,8 +4,8 @@ using Colo.Operator.Cluster;
 namespace Colo.Operator.Events;
 
 /// <summary>
-/// What happened between two statuses of a volume. The one before is what the API server holds, so that an operator that takes over in the
-/// middle of something still tells how it ended.
+/// Derives Events from two consecutive statuses. The earlier one comes from the API server, so a new leader still reports the end of what
+/// its predecessor started.
 /// </summary>
 public static class StatusEvents
 {
@@ -44,7 +44,7 @@ public static class StatusEvents
         ReplicatedVolumeStatus before, ReplicatedVolumeStatus now, bool switchingOver, long? servedTerm)
     {
         bool isUnderWay = Holds(now, ConditionType.FailoverInProgress);
-        // The record changes with the takeover, the service begins with the promotion: done is the second.
+        // The change is complete when the new primary serves, not when the record changes.
         bool isNew = servedTerm is { } served
             ? served < now.Term
             : !Holds(before, ConditionType.Ready) && (before.Term < now.Term || Holds(before, ConditionType.FailoverInProgress));

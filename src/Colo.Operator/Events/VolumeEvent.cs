@@ -1,9 +1,9 @@
 namespace Colo.Operator.Events;
 
-/// <summary>Something to tell people about a volume, as an Event: one word in CamelCase and a sentence.</summary>
+/// <summary>A Kubernetes Event for a volume.</summary>
 public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
 
-/// <summary>The Events of a volume. Names are an interface: people and alerts look for them.</summary>
+/// <summary>Event reasons. Alerts depend on these names. The reasons of the condition SpecApplied are sent as Events too.</summary>
 public static class EventReason
 {
     public const string Provisioned = "Provisioned";
@@ -27,13 +27,12 @@ public static class EventReason
     public const string RequestRefused = "RequestRefused";
     public const string InvalidSpec = "InvalidSpec";
 
-    /// <summary>An agent that the operator cannot talk to, though it may live: certificates, addresses.</summary>
+    /// <summary>The agent renews its Lease, but the operator cannot connect to it.</summary>
     public const string AgentUnreachable = "AgentUnreachable";
 
-    /// <summary>An agent of an older version: it works, with what that version can.</summary>
     public const string AgentOutdated = "AgentOutdated";
 
-    /// <summary>A deletion went on without a node; what is left there is named.</summary>
+    /// <summary>A deletion skipped an unreachable node.</summary>
     public const string ReplicaLeftBehind = "ReplicaLeftBehind";
     public const string QuiesceFailed = "QuiesceFailed";
 

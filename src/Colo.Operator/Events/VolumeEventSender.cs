@@ -4,7 +4,7 @@ using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Events;
 
-/// <summary>Tells people, by Events on the volume. Never waits, never throws.</summary>
+/// <summary>Sends Events for a volume. Never blocks or throws.</summary>
 internal sealed class VolumeEventSender(EventRecorder recorder)
 {
     public void Send(Resource<ReplicatedVolume> volume, VolumeEvent volumeEvent) => recorder.Record(

@@ -5,12 +5,12 @@ using Colo.Operator.Options;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>The Lease for which operators stand, with a connection of its own: a leader that is busy must be able to renew.</summary>
+/// <summary>Leader election uses a separate connection, so that a busy leader can still renew its Lease.</summary>
 internal sealed class LeaderElection : IDisposable
 {
     public const string LeaseName = "colo-operator";
 
-    /// <summary>An agent speaks each second; a late word and a late look at the Lease come on top.</summary>
+    /// <summary>The agents' heartbeat interval of one second, plus a margin for delays.</summary>
     private static readonly TimeSpan AgentsCadence = TimeSpan.FromSeconds(2);
 
     private readonly k8s.Kubernetes? api;
@@ -38,7 +38,7 @@ internal sealed class LeaderElection : IDisposable
             IsHolderGone = (holder, silent) => HasDiedWithItsNode(holder, silent, cluster.Agents, together),
         };
 
-        // The process is ended by who runs it: it has more to end than this.
+        // LeadingService stops the process, so the callback does nothing.
         service = new(api, election, time, log, _ => { });
     }
 
@@ -47,14 +47,12 @@ internal sealed class LeaderElection : IDisposable
     public Task RunAsync(Func<CancellationToken, Task> lead, CancellationToken token) => service?.RunAsync(lead, token) ?? lead(token);
 
     /// <summary>
-    /// A node's death may take the leader along with a primary, and a guest waits. The agent beside the leader is followed here, leader or not:
-    /// where both fell silent together it was the node, and nobody needs to wait for the Lease. A record is changed by compare-and-swap
-    /// alone, so a leader that lives on unheard can do no harm until its deadline.
+    /// If the leader and the agent on its node stop together, the node has failed. Guests may be waiting, so a standby does not wait for
+    /// the Lease to expire. A leader that is still alive does no harm, because records change only by compare-and-swap.
     /// </summary>
-    /// <param name="holder">NAME@NODE; where it names no node, or one whose agent never spoke, nothing is known.</param>
+    /// <param name="holder">NAME@NODE. The result is false without a node, or if its agent never reported.</param>
     /// <param name="silent">For how long the Lease was not seen renewed.</param>
-    /// <param name="agents">What was heard of the agents.</param>
-    /// <param name="together">Whose silences begin further apart did not die together.</param>
+    /// <param name="together">Maximum time between the two last heartbeats.</param>
     internal static bool HasDiedWithItsNode(string holder, TimeSpan silent, AgentWatcher agents, TimeSpan together)
     {
         int at = holder.LastIndexOf('@');

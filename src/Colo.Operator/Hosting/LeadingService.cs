@@ -9,8 +9,7 @@ using k8s.Models;
 namespace Colo.Operator.Hosting;
 
 /// <summary>
-/// Runs the process: watches the cluster always, works on volumes while it leads. A leader that lost its Lease ends the process; so does a
-/// fault of ours in any of the loops, for a watcher that stopped would leave every volume unwatched.
+/// Always watches the cluster, and reconciles while it is the leader. Stops the process if the Lease is lost or a loop fails.
 /// </summary>
 internal sealed class LeadingService(
     ClusterWatch cluster,
@@ -34,7 +33,7 @@ internal sealed class LeadingService(
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {
-            // The way it ends.
+            // Normal shutdown.
         }
         catch (LeadershipLostException e)
         {
@@ -47,7 +46,7 @@ internal sealed class LeadingService(
         }
     }
 
-    /// <summary>Certificates first: an agent without one is not there for anybody.</summary>
+    /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
     private Task LeadAsync(CancellationToken token) =>
         certificates is null ? DriveAsync(token) : Together.RunAsync(token, certificates.RunAsync, DriveAsync);
 

@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>What strangers may take of the operator's only listener (metrics and probes), each bound with its reason.</summary>
+/// <summary>Limits for the unauthenticated listener of metrics and probes.</summary>
 internal static class MetricsLimits
 {
     /// <summary>Prometheus, perhaps two of them, and the kubelet's probes.</summary>
@@ -15,8 +15,7 @@ internal static class MetricsLimits
     /// <summary>From a request's first byte to the end of its headers; a scraper sends them at once.</summary>
     private static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(5);
 
-    /// <summary>A connection on which nothing is asked. Short, because idle ones count: the kubelet opens one a probe, Prometheus opens another
-    /// where its own was closed.</summary>
+    /// <summary>Short, because idle connections count toward the limit. The kubelet and Prometheus reconnect.</summary>
     private static readonly TimeSpan Idle = TimeSpan.FromSeconds(15);
 
     public static void Apply(KestrelServerLimits limits)

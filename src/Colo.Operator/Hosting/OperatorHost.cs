@@ -17,14 +17,13 @@ using k8s;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Composes the process: one Add a module, then the endpoints.</summary>
+/// <summary>Registers the services and endpoints of the process.</summary>
 public static class OperatorHost
 {
-    /// <param name="options">Checked.</param>
     /// <param name="replace">Lets a test put its own parts in place of these.</param>
     public static WebApplication Build(OperatorOptions options, Action<IServiceCollection>? replace = null)
     {
-        // Nothing is configured by files that change: a watcher below the content root would only cost.
+        // There are no configuration files, so disable the file watcher.
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(new WebApplicationOptions
         {
             ApplicationName = "colo-operator",

@@ -1,6 +1,5 @@
 namespace Colo.Operator.Hosting;
 
-/// <summary>Loops that need each other.</summary>
 internal static class Together
 {
     /// <summary>Runs all until one ends. Then the others are ended, and what the first one threw is thrown.</summary>

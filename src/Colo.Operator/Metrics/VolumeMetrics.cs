@@ -7,7 +7,7 @@ using Prometheus;
 
 namespace Colo.Operator.Metrics;
 
-/// <summary>What the operator itself knows: phases, failovers, agents. The rest is the agents' and Colo.Kubernetes' own.</summary>
+/// <summary>The operator's metrics: phases, failovers and agents.</summary>
 internal sealed class VolumeMetrics
 {
     private static readonly string[] PhaseLabels = ["namespace", "volume", "phase"];

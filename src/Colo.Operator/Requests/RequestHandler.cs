@@ -11,12 +11,12 @@ using RequestOutcome = Colo.Contracts.RequestOutcome;
 namespace Colo.Operator.Requests;
 
 /// <summary>
-/// Answers people's requests: says what became of one in status.lastRequest and an Event, and takes its annotation away, in that order, so
-/// that an operator that dies in between judges it once more rather than leave it unanswered.
+/// Answers user requests: writes status.lastRequest, sends an Event, then removes the annotation. If the operator crashes in between, the
+/// request is evaluated again and is not lost.
 /// </summary>
 internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<RequestHandler> log)
 {
-    /// <summary>What cannot be done at this moment may be in a few seconds: an operator that just started has not heard every agent yet.</summary>
+    /// <summary>A request may become possible within seconds, for example when a new operator has heard from all agents.</summary>
     private static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
 
     /// <summary>To remove an annotation while others change the object.</summary>
@@ -37,7 +37,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.TakenRequests).Without(session.Unwritten.Keys);
     }
 
-    /// <summary>What a round settled, as far as a person asked for it and it is final.</summary>
+    /// <summary>The final answers to the requests that this reconcile settled.</summary>
     public IReadOnlyList<RequestAnswer> Answer(
         VolumeSession session, VolumeRequests requests, IReadOnlyList<SettledRequest> settled)
     {
@@ -70,7 +70,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<RequestAnswer> answers) =>
         answers is [.., var latest] ? status with { LastRequest = ToStatus(latest) } : status;
 
-    /// <summary>The status was changed by others meanwhile, which happens to almost every resync: its first step changes the record.</summary>
+    /// <summary>Keeps answers whose status write failed. Conflicts are common for a resync, whose first step changes the record.</summary>
     public static void KeepUnwritten(VolumeSession session, IReadOnlyList<RequestAnswer> answers)
     {
         foreach (RequestAnswer answer in answers)
@@ -79,7 +79,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         }
     }
 
-    /// <summary>After the status says so.</summary>
+    /// <summary>Call this after the answers were written to the status.</summary>
     public async Task CloseAsync(VolumeSession session, IReadOnlyList<RequestAnswer> answers, CancellationToken token)
     {
         foreach (RequestAnswer request in answers)
@@ -108,7 +108,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         return time.GetElapsedTime(waiting.Since) >= RefusalDelay;
     }
 
-    /// <summary>Only if the request is still the one that was judged.</summary>
+    /// <summary>Removes the annotation, unless it holds a newer request.</summary>
     private async Task RemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
     {
         JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
@@ -134,7 +134,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         session.Wrote(latest);
         if (latest is not null && ValueOf(latest, request.Name) == request.Value)
         {
-            // It was carried out. So it is not carried out again, and its annotation is removed in a later round.
+            // Remember the answer, so that the request does not run again. A later reconcile removes the annotation.
             session.Unwritten[request.Name] = (request.Value, request);
         }
     }

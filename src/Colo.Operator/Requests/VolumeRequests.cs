@@ -5,7 +5,7 @@ using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Operator.Requests;
 
-/// <summary>The annotations by which a person asks for something; removed by the operator when the request is settled.</summary>
+/// <summary>Annotations that carry user requests. The operator removes them when it has answered.</summary>
 public static class RequestAnnotation
 {
     /// <summary>The node that shall become primary without loss.</summary>
@@ -17,13 +17,13 @@ public static class RequestAnnotation
     /// <summary>The term that the person saw.</summary>
     public const string Failover = "colo.dev/failover";
 
-    /// <summary>Beside a failover: the volume's UID, which accepts that writes are lost.</summary>
+    /// <summary>Failover option. The value is the volume's UID, which confirms that writes may be lost.</summary>
     public const string AcceptDataLoss = "colo.dev/accept-data-loss";
 
-    /// <summary>Beside a failover: LatestWrite or LastCheckpoint, in place of what the spec says.</summary>
+    /// <summary>Failover option that overrides the spec: LatestWrite or LastCheckpoint.</summary>
     public const string RecoveryPoint = "colo.dev/recovery-point";
 
-    /// <summary>The node whose copy is to be filled again.</summary>
+    /// <summary>The node whose replica gets a full resync.</summary>
     public const string Resync = "colo.dev/resync";
 
     /// <summary>Any token: compare both copies now. It names the comparison in status.verify.</summary>
@@ -44,7 +44,7 @@ public static class RequestAnnotation
     };
 }
 
-/// <summary>As status.lastRequest and the people's tool spell them.</summary>
+/// <summary>The verbs in status.lastRequest and in coloctl.</summary>
 public static class RequestName
 {
     public const string Switchover = "switchover";
@@ -54,14 +54,14 @@ public static class RequestName
     public const string Verify = "verify";
 }
 
-/// <summary>A request that was judged: its annotation goes, status.lastRequest and an Event tell what became of it.</summary>
+/// <summary>The result of a request, for status.lastRequest and an Event.</summary>
 public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string Message)
 {
     /// <summary>The annotation's value when the request was judged. If it has another value later, that is a new request.</summary>
     public string Value { get; init; } = "";
 }
 
-/// <summary>What a person asks for by annotations, read anew in each round: nothing of it is kept anywhere else.</summary>
+/// <summary>The user requests in a volume's annotations. Each reconcile parses them again.</summary>
 public sealed record VolumeRequests
 {
     /// <summary>No name in Kubernetes is longer. What follows is cut off, so that it fills neither logs nor Events.</summary>
@@ -77,14 +77,11 @@ public sealed record VolumeRequests
 
     public string? Verify { get; private init; }
 
-    /// <summary>The annotations as they were.</summary>
     public IReadOnlyDictionary<string, string> Given { get; private init; } = new Dictionary<string, string>();
 
-    /// <summary>What cannot be read as a request, or has expired: refused at once.</summary>
+    /// <summary>Invalid or expired requests. They are refused at once.</summary>
     public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
 
-    /// <param name="annotations">Of the volume.</param>
-    /// <param name="now">By this process's clock.</param>
     /// <param name="taken">Requests that this process has read before they expired. It goes on with them, however long they take.</param>
     public static VolumeRequests Read(IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, ISet<string> taken)
     {
@@ -131,7 +128,7 @@ public sealed record VolumeRequests
             Given = annotations ?? new Dictionary<string, string>(),
         };
 
-        // Only those that are there now: a person could make any number of them.
+        // Keep only current requests, so that a user cannot grow the set without limit.
         taken.Clear();
         taken.UnionWith(present);
         return read;

@@ -3,8 +3,8 @@ using Colo.Contracts;
 namespace Colo.Operator.Status;
 
 /// <summary>
-/// Tells a status that says something new from one whose counters went on. The first is written at once, the second seldom: thousands of
-/// volumes at rest must not keep the API server busy.
+/// Distinguishes significant status changes from changes of counters. Counters are written rarely, so that thousands of idle volumes do not
+/// load the API server.
 /// </summary>
 public static class StatusDiff
 {
@@ -18,7 +18,7 @@ public static class StatusDiff
 
     private static string Of(ReplicatedVolumeStatus status) => VolumeDocument.ToJson(status with
     {
-        // Sentences count seconds; what they are about stands in a phase, a state or a reason as well.
+        // Messages contain counters. Their meaning is also in a phase, state or reason.
         Message = "",
         Replicas = [.. status.Replicas.Select(r => r with { LastSeen = null })],
         Checkpoint = null,
@@ -39,11 +39,11 @@ public static class StatusDiff
         Initialized = null,
         RecordContent = null,
 
-        // Set by the writer, and looked at apart: a status that was read back has them, one that was just made has not.
+        // The writer sets this field, and the publisher compares it separately.
         ObservedGeneration = null,
     });
 
-    /// <summary>When an agent was last seen is worth writing only with something else: at rest that is always now.</summary>
+    /// <summary>LastSeen of an online agent changes constantly, so it never causes a write by itself.</summary>
     private static ReplicatedVolumeStatus WithoutTimestamps(ReplicatedVolumeStatus status) => status with
     {
         Replicas = [.. status.Replicas.Select(r => r with { LastSeen = r.Online ? null : r.LastSeen })],

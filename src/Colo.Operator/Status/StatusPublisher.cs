@@ -9,13 +9,10 @@ using k8s;
 
 namespace Colo.Operator.Status;
 
-/// <summary>
-/// Writes a volume's status: at once where it says something new, seldom where only counters went on, never where nothing changed. Tells
-/// as Events what happened between two statuses, once the second is written.
-/// </summary>
+/// <summary>Writes significant status changes at once, and counters rarely. After each write, sends Events for what changed.</summary>
 internal sealed class StatusPublisher
 {
-    /// <summary>Between two writes of a volume's counters; more where there are many volumes, so that all together cost little.</summary>
+    /// <summary>Minimum time between writes of a volume's counters. It grows with the number of volumes.</summary>
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(10);
     private const int CounterWritesPerSecond = 20;
 
@@ -40,7 +37,7 @@ internal sealed class StatusPublisher
     }
 
     /// <param name="plan">Null: nothing could be decided.</param>
-    /// <returns>False: it had to be written and was not; decide again.</returns>
+    /// <returns>False: a required write failed.</returns>
     public async Task<bool> PublishAsync(VolumeSession session, ReplicatedVolumeStatus now, VolumePlan? plan, CancellationToken token)
     {
         ReplicatedVolumeStatus before = session.Before;

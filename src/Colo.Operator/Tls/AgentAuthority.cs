@@ -4,19 +4,19 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Tls;
 
-/// <summary>Signs the certificates of agents with the installation's authority, read anew for each: it is asked a few times a quarter.</summary>
+/// <summary>Signs agent certificates. It reads the CA files for each signature, which is rare.</summary>
 internal sealed class AgentAuthority(string certificateFile, string keyFile, TimeProvider time)
 {
-    /// <summary>Long enough for an outage of weeks (agents ask again after two thirds), short enough that a lost key ends.</summary>
+    /// <summary>Agents renew after two thirds of this time, which tolerates an outage of weeks. A leaked key still expires.</summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromDays(90);
 
-    /// <summary>Of clocks of two nodes.</summary>
+    /// <summary>Tolerated clock skew between nodes.</summary>
     private static readonly TimeSpan Skew = TimeSpan.FromMinutes(5);
 
     private const int SerialBytes = 16;
 
-    /// <returns>The certificate in PEM: for that node's agent, and nothing that the request said.</returns>
-    /// <exception cref="CryptographicException">the authority's files are none.</exception>
+    /// <returns>The certificate in PEM. Only the public key comes from the request.</returns>
+    /// <exception cref="CryptographicException">The CA files are invalid.</exception>
     /// <exception cref="IOException">they cannot be read.</exception>
     public string Sign(PublicKey key, string node)
     {

@@ -38,11 +38,10 @@ internal sealed class AgentCertificateSigner(
     private readonly ResourceClient<V1CertificateSigningRequest> requests = new(api, ResourceTypes.CertificateSigningRequests, time);
     private readonly ResourceClient<V1Pod> pods = new(api, ResourceTypes.Pods, time);
     private readonly AgentAuthority authority = new(options.SigningCertificateFile, options.SigningKeyFile, time);
-    private string complaint = "";
+    private string lastError = "";
 
     private string Account => $"system:serviceaccount:{options.Namespace}:{options.AgentServiceAccount}";
 
-    /// <summary>Until cancelled.</summary>
     public async Task RunAsync(CancellationToken token)
     {
         try
@@ -66,7 +65,7 @@ internal sealed class AgentCertificateSigner(
     private async Task AnswerAllAsync(CancellationToken token)
     {
         Dictionary<string, int> answers = new(StringComparer.Ordinal);
-        string trouble = "";
+        string error = "";
         try
         {
             await foreach (Resource<V1CertificateSigningRequest> request in requests.EnumerateAsync(AgentRequests, PageSize, token))
@@ -76,22 +75,22 @@ internal sealed class AgentCertificateSigner(
                 if (!request.IsBeingDeleted && IsOpen(request.Value) && before < MaxAnswersPerPod)
                 {
                     answers[pod] = before + 1;
-                    trouble = await TryAnswerAsync(request, token) ?? trouble;
+                    error = await TryAnswerAsync(request, token) ?? error;
                 }
             }
         }
         catch (ApiException e)
         {
-            trouble = e.Message;
+            error = e.Message;
         }
 
         // One line for each change: this runs every second.
-        if (trouble != complaint && trouble.Length > 0)
+        if (error != lastError && error.Length > 0)
         {
-            log.CertificateRequestsNotAnswered(Printable.Of(trouble, maxLength: 1000));
+            log.CertificateRequestsNotAnswered(Printable.Of(error, maxLength: 1000));
         }
 
-        complaint = trouble;
+        lastError = error;
     }
 
     /// <returns>Why it is still open. The next pass tries it again.</returns>

@@ -7,8 +7,8 @@ using k8s.Models;
 namespace Colo.Operator.Tls;
 
 /// <summary>
-/// One CertificateSigningRequest of an agent. Who asks is the API server's word (username and the pod of its token); for which node is the
-/// pod's: what the request says of itself must only agree.
+/// An agent's CertificateSigningRequest. The API server identifies the requesting pod, and the pod determines the node. The name in the
+/// request must match that node.
 /// </summary>
 internal sealed class AgentRequest
 {
@@ -21,12 +21,12 @@ internal sealed class AgentRequest
     private readonly string podUidAsked;
     private readonly string[] names;
 
-    /// <summary>Whose token asked.</summary>
+    /// <summary>The pod whose token made the request.</summary>
     public string Pod { get; }
 
     public PublicKey Key { get; }
 
-    /// <summary>Null where it is refused, and why.</summary>
+    /// <summary>Returns the parsed request, or null and the reason.</summary>
     /// <param name="spec">As the API server stored it.</param>
     /// <param name="account">system:serviceaccount:NAMESPACE:NAME of the agents.</param>
     public static (AgentRequest? Request, string Refusal) Read(V1CertificateSigningRequestSpec spec, string account)
@@ -48,7 +48,7 @@ internal sealed class AgentRequest
 
         try
         {
-            // A loaded request's own signature has been verified: whoever asks has the key.
+            // Loading verifies the signature, which proves that the requester has the key.
             CertificateRequest asked = CertificateRequest.LoadSigningRequestPem(
                 Encoding.ASCII.GetString(spec.Request), HashAlgorithmName.SHA256, CertificateRequestLoadOptions.UnsafeLoadCertificateExtensions);
             string[] names =
@@ -64,7 +64,7 @@ internal sealed class AgentRequest
         }
     }
 
-    /// <summary>Why this pod's agent does not get what it asks for; null where it does.</summary>
+    /// <summary>Why the request is denied for this pod. Null: it is allowed.</summary>
     /// <param name="pod">Read for this decision; null: there is none.</param>
     /// <param name="account">Name of the agents' service account.</param>
     public string? RefusalFor(V1Pod? pod, string account)

@@ -6,7 +6,7 @@ using Colo.Operator.Metrics;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>Tells of a round's steps: to the log all of them, to people those that a status does not show.</summary>
+/// <summary>Logs each step of a reconcile, and sends Events for facts that the status does not show.</summary>
 internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender events, VolumeMetrics metrics, ILogger<EventReporter> log)
 {
     public void Report(VolumeSession session, VolumeOutcome outcome)
@@ -61,7 +61,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         }
     }
 
-    /// <summary>Once a node and volume, and again after it was newer: a rollout that stands still is seen on the volumes that it concerns.</summary>
+    /// <summary>Sends one Event per outdated agent and volume, so that a stalled rollout is visible on the affected volumes.</summary>
     private void ReportOutdatedAgents(VolumeSession session, VolumeOutcome outcome)
     {
         foreach (AgentNode node in outcome.Seen.Agents.Keys.Select(cluster.Agents.Describe))

@@ -8,8 +8,8 @@ using k8s;
 namespace Colo.Operator.Volumes;
 
 /// <summary>
-/// The finalizers of a volume: put on before a node is asked for anything, taken off when its agent has deleted what it held, or when a
-/// deletion has waited long enough for a node that is dead. Nobody else's is touched, and nobody else's holds ours.
+/// Adds a node's finalizer before the first call to its agent. Removes it when the replica is deleted, or when the deletion's grace period
+/// ends. Finalizers of other controllers are ignored.
 /// </summary>
 internal sealed class FinalizerManager(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<FinalizerManager> log)
 {
@@ -36,7 +36,7 @@ internal sealed class FinalizerManager(IKubernetes api, VolumeEventSender events
         return true;
     }
 
-    /// <summary>After a round: nodes that hold nothing any more hold the volume no longer.</summary>
+    /// <summary>Removes the finalizers of nodes that no longer hold a replica.</summary>
     public async Task ReleaseAsync(VolumeSession session, VolumeOutcome outcome, CancellationToken token)
     {
         string[] named = session.Volume.IsBeingDeleted || outcome.Seen.Record is not { } record ? [] : [record.Primary, record.Secondary];

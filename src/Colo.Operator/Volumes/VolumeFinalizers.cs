@@ -3,16 +3,13 @@ using System.Text;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>
-/// The names that hold a deleted volume until its replicas are gone: one of the operator, one for each node that was asked to make one.
-/// Attached before the node is asked; nobody else's is ever touched.
-/// </summary>
+/// <summary>Finalizer names: one for the operator, and one for each node that may hold a replica.</summary>
 public static class VolumeFinalizers
 {
     public const string Operator = "colo.dev/operator";
     public const string NodePrefix = "colo.dev/node.";
 
-    /// <summary>Of the part behind the slash, as Kubernetes has it for qualified names.</summary>
+    /// <summary>Kubernetes' limit for the part after the slash.</summary>
     private const int LongestName = 63;
     private const int HashLength = 8;
 
@@ -34,8 +31,8 @@ public static class VolumeFinalizers
     public static bool IsOurs(string finalizer) => finalizer == Operator || IsOfNode(finalizer);
 
     /// <summary>
-    /// The nodes that hold the object, among those that are <paramref name="known"/>. Whoever may create a volume may write any name into its finalizers,
-    /// so unknown names are ignored.
+    /// The <paramref name="known"/> nodes that have a finalizer. Unknown names are ignored, because a user who creates a volume can write
+    /// any finalizer.
     /// </summary>
     public static IReadOnlyList<string> NodesOf(IEnumerable<string>? finalizers, IEnumerable<string> known)
     {

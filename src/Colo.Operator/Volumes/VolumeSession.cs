@@ -5,10 +5,7 @@ using Colo.Operator.Requests;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>
-/// What the operator remembers of one volume between rounds: waits after failures, when what was written. Losing it costs a look at the
-/// API server, nothing else. One round at a time.
-/// </summary>
+/// <summary>In-memory state of one volume between reconciles. It is safe to lose. Not thread-safe.</summary>
 internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, ReconcileRecordStore record)
 {
     private Resource<ReplicatedVolume>? informed;
@@ -20,11 +17,12 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public ReconcileRecordStore Record => record;
 
-    /// <summary>As last written by this process, or found when it began; null: not yet.</summary>
+    /// <summary>The last status that this process wrote.</summary>
     public ReplicatedVolumeStatus? Published { get; set; }
 
-    /// <summary>A timestamp of the monotonic clock; of the session's beginning where nothing was written since: an operator that starts does
-    /// not write the counters of all volumes at once.</summary>
+    /// <summary>
+    /// Monotonic time of the last write. Initially the session's start, so that a new operator does not write all volumes at once.
+    /// </summary>
     public long PublishedAt { get; set; }
 
     /// <summary>The name of a request, its annotation's value, and since when it waits.</summary>
@@ -36,16 +34,16 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>By the name of a request: its annotation's value, and the answer that could not be written yet. It is not carried out again.</summary>
     public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The last term under which the volume was seen served; null: not by this process.</summary>
+    /// <summary>The last term in which this process saw the volume Ready.</summary>
     public long? ServedTerm { get; set; }
 
-    /// <summary>The change of primary that is under way, or was the last one, is a planned one.</summary>
+    /// <summary>The current or last change of primary was planned.</summary>
     public bool IsSwitchingOver { get; set; }
 
-    /// <summary>When the primary that a failover replaces was last heard of.</summary>
+    /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
     public long? FailoverBegan { get; set; }
 
-    /// <summary>What was said once and is not said again: replicas of other volumes, unreachable agents.</summary>
+    /// <summary>Keys of the Events that are sent only once.</summary>
     public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
     /// <summary>How long the volume waits now because too many others wait for the same node; zero: it does not.</summary>
@@ -54,8 +52,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>As last logged.</summary>
     public string? State { get; set; }
 
-    /// <summary>The newest object known: what the informer showed, unless a write of ours was answered since.</summary>
-    public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no outcome has begun");
+    /// <summary>The informer's object, or the result of a later write by this process.</summary>
+    public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no reconcile has begun");
 
     /// <summary>The status that a new one is compared with.</summary>
     public ReplicatedVolumeStatus Before => Published ?? Volume.Value.Status ?? new ReplicatedVolumeStatus();

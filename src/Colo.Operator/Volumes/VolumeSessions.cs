@@ -7,7 +7,7 @@ using k8s;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>The sessions of the volumes there are; a name that became another volume gets a new one.</summary>
+/// <summary>One session per volume. A volume that is recreated under the same name gets a new session.</summary>
 internal sealed class VolumeSessions(IKubernetes api, IAgents agents, OperatorOptions options, TimeProvider time, ILogger<VolumeSessions> log)
 {
     private readonly ConcurrentDictionary<ObjectKey, VolumeSession> sessions = new();

@@ -74,7 +74,7 @@ internal sealed class VolumeWorker(
         }
 
         session.RetryDelay = TimeSpan.Zero;
-        if (!nodes.TryPromise(session.Uid, session.Volume.Value.Spec, plan.NewCopies))
+        if (!nodes.TryReserve(session.Uid, session.Volume.Value.Spec, plan.NewCopies))
         {
             return Soon;
         }

@@ -4,15 +4,15 @@ using Colo.Operator.Options;
 namespace Colo.Operator.Volumes;
 
 /// <summary>
-/// Limits how many workers wait for the same node at a time, so that an agent that hangs does not keep the operator from the other nodes. Failovers have
-/// places of their own, because other calls may take long. A tenant can lengthen the calls for its volumes, so one namespace never gets all places. Any thread.
+/// Limits how many workers wait for one node, so that a hung agent cannot block the operator. Failovers have separate slots, because other
+/// calls may take long. One namespace never gets all slots, because a tenant can slow down its own calls. Thread-safe.
 /// </summary>
 internal sealed class WorkerLimit(OperatorOptions options)
 {
     private readonly Lock gate = new();
     private readonly Dictionary<string, int> taken = new(StringComparer.Ordinal);
 
-    /// <summary>Disposed when the round is over.</summary>
+    /// <summary>Dispose the slot at the end of the reconcile.</summary>
     public Slot Open() => new(this);
 
     private IEnumerable<(string Party, int Max)> LimitsOf(VolumePlan plan, string volumeNamespace)
@@ -77,9 +77,7 @@ internal sealed class WorkerLimit(OperatorOptions options)
     {
         private (string Party, int Max)[] limits = [];
 
-        /// <param name="plan">Its actions wait for agents.</param>
-        /// <param name="volumeNamespace">Of the volume.</param>
-        /// <returns>For whom too many wait; null: go on.</returns>
+        /// <returns>The node or namespace whose limit is reached. Null: the slot was taken.</returns>
         public string? TryTake(VolumePlan plan, string volumeNamespace)
         {
             (string Party, int Max)[] wanted = [.. owner.LimitsOf(plan, volumeNamespace)];

@@ -9,28 +9,28 @@ public sealed class OperatorLeaseTests
 
     [Fact]
     public void A_Lease_that_changed_between_the_looks_is_an_operator_that_runs() =>
-        OperatorLease.Judge([Lease("1")], [Lease("2")], Long).Runs.ShouldBe(true);
+        OperatorLease.Evaluate([Lease("1")], [Lease("2")], Long).Runs.ShouldBe(true);
 
     [Fact]
-    public void One_that_was_made_meanwhile_is_an_operator_that_runs() => OperatorLease.Judge([], [Lease("1")], Long).Runs.ShouldBe(true);
+    public void One_that_was_made_meanwhile_is_an_operator_that_runs() => OperatorLease.Evaluate([], [Lease("1")], Long).Runs.ShouldBe(true);
 
     [Fact]
     public void One_that_did_not_change_for_longer_than_its_duration_is_a_dead_operator() =>
-        OperatorLease.Judge([Lease("1")], [Lease("1")], Long).Runs.ShouldBe(false);
+        OperatorLease.Evaluate([Lease("1")], [Lease("1")], Long).Runs.ShouldBe(false);
 
     [Fact]
     public void One_that_was_not_watched_for_its_duration_tells_nothing() =>
-        OperatorLease.Judge([Lease("1")], [Lease("1")], TimeSpan.FromSeconds(2)).Runs.ShouldBeNull();
+        OperatorLease.Evaluate([Lease("1")], [Lease("1")], TimeSpan.FromSeconds(2)).Runs.ShouldBeNull();
 
     [Fact]
     public void One_that_was_given_up_between_the_looks_is_no_operator() =>
-        OperatorLease.Judge([Lease("1")], [Lease("2", holder: "")], Long).Runs.ShouldBe(false);
+        OperatorLease.Evaluate([Lease("1")], [Lease("2", holder: "")], Long).Runs.ShouldBe(false);
 
     [Fact]
-    public void Without_a_Lease_there_is_no_operator() => OperatorLease.Judge([], [], Long).Runs.ShouldBe(false);
+    public void Without_a_Lease_there_is_no_operator() => OperatorLease.Evaluate([], [], Long).Runs.ShouldBe(false);
 
     [Fact]
-    public void Where_they_may_not_be_read_nothing_is_claimed() => OperatorLease.Judge(null, null, Long).Runs.ShouldBeNull();
+    public void Where_they_may_not_be_read_nothing_is_claimed() => OperatorLease.Evaluate(null, null, Long).Runs.ShouldBeNull();
 
     [Fact]
     public void A_status_that_no_operator_keeps_up_to_date_says_how_old_it_is()

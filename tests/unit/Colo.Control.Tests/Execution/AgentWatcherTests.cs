@@ -18,7 +18,7 @@ public sealed class AgentWatcherTests
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Changed += changes.Enqueue;
         watcher.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
@@ -38,7 +38,7 @@ public sealed class AgentWatcherTests
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
@@ -55,7 +55,7 @@ public sealed class AgentWatcherTests
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
         ConcurrentQueue<AgentChange> changes = new();
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Changed += changes.Enqueue;
         watcher.Set("node-a", agent.GrpcAddress);
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
@@ -76,7 +76,7 @@ public sealed class AgentWatcherTests
     [Fact]
     public async Task A_node_that_is_heard_of_elsewhere_is_not_silent_for_long_and_does_not_answer_either()
     {
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Set("node-a", "unix:/nowhere/grpc.sock");
         await Eventually.TrueAsync(
             () => watcher.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5), "silence grows from when it was first told of");
@@ -91,20 +91,20 @@ public sealed class AgentWatcherTests
     [Fact]
     public async Task A_node_whose_Lease_says_that_it_was_told_to_end_is_known_to_have_left_in_order_until_it_says_otherwise()
     {
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Set("node-a", "unix:/nowhere/grpc.sock");
 
-        watcher.HeardWhetherStopping("node-a", true);
+        watcher.SetStopping("node-a", true);
         (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeTrue();
 
-        watcher.HeardWhetherStopping("node-a", false);
+        watcher.SetStopping("node-a", false);
         (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().WasStopping.ShouldBeFalse();
     }
 
     [Fact]
     public async Task A_node_that_nobody_told_of_is_silent_only_since_it_was_asked_for()
     {
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
 
         (await watcher.LookAsync(Uid, ["node-x"], CancellationToken.None)).Single().SilentFor.ShouldBeLessThan(TimeSpan.FromSeconds(30));
         Should.Throw<Grpc.Core.RpcException>(() => watcher.Client("node-x")).StatusCode.ShouldBe(Grpc.Core.StatusCode.Unavailable);
@@ -114,7 +114,7 @@ public sealed class AgentWatcherTests
     public async Task An_agent_of_the_version_before_sends_no_heartbeats_and_is_polled()
     {
         await using FakeAgent old = await FakeAgent.StartAsync(apiLevel: 0);
-        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(50) });
+        await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(50) });
         watcher.Set("node-a", old.Address);
 
         await Eventually.TrueAsync(() => old.Service.Polls > 5 && watcher.Describe("node-a").Answers, "polled");
@@ -130,7 +130,7 @@ public sealed class AgentWatcherTests
     {
         await using FakeAgent busy = await FakeAgent.StartAsync(apiLevel: 2);
         busy.Service.NoStreamLeft = true;
-        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
+        await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
         watcher.Set("node-a", busy.Address);
 
         await Eventually.TrueAsync(() => busy.Service.Polls > 5 && busy.Service.Streams > 0 && watcher.Describe("node-a").Answers, "polled");
@@ -145,7 +145,7 @@ public sealed class AgentWatcherTests
         TaskCompletionSource answer = new();
         await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
         agent.Service.Answers = answer.Task;
-        await using AgentWatcher watcher = NewFeed(new AgentWatcherOptions { AnswerBound = TimeSpan.FromMinutes(5) });
+        await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { ReplyTimeout = TimeSpan.FromMinutes(5) });
         watcher.Set("node-a", agent.Address);
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
@@ -170,7 +170,7 @@ public sealed class AgentWatcherTests
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
         await using FakeAgent honest = await FakeAgent.StartAsync(apiLevel: 2);
         honest.Service.Volumes = [.. Enumerable.Range(0, 256).Select(i => new VolumeStatus { Uid = $"v{i}", Fault = new string('f', 4000) })];
-        await using AgentWatcher watcher = NewFeed();
+        await using AgentWatcher watcher = NewWatcher();
         watcher.Set("honest", honest.Address);
         await Eventually.TrueAsync(() => watcher.NodesOf("v255").Contains("honest"), "an agent with many volumes and long messages is heard");
 
@@ -234,7 +234,7 @@ public sealed class AgentWatcherTests
         await using FakeAgent late = await FakeAgent.StartAsync(2, expired);
         await using FakeAgent other = await FakeAgent.StartAsync(2, foreign);
         await using FakeAgent misnamed = await FakeAgent.StartAsync(2, me);
-        await using AgentWatcher watcher = NewFeed(options);
+        await using AgentWatcher watcher = NewWatcher(options);
         watcher.Set("trusted", trusted.Address);
         watcher.Set("late", late.Address);
         watcher.Set("other", other.Address);
@@ -255,7 +255,7 @@ public sealed class AgentWatcherTests
     private static Task FaultAsync(AgentWatcher watcher, string node, string text) =>
         Eventually.TrueAsync(() => watcher.Describe(node).Fault?.Contains(text, StringComparison.Ordinal) == true, $"{node}: {text}");
 
-    private static AgentWatcher NewFeed(AgentWatcherOptions? options = null) => new(options ?? new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
+    private static AgentWatcher NewWatcher(AgentWatcherOptions? options = null) => new(options ?? new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
 
     private sealed class Authority : IDisposable
     {

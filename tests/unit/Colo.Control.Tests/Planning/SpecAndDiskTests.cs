@@ -60,7 +60,7 @@ public sealed class SpecAndDiskTests
             DiskSizeBefore = ByteQuantity.FromMebibytes(512),
         };
 
-        input.AsMade.Size.ShouldBe(ByteQuantity.FromMebibytes(512));
+        input.SpecWithDiskSize.Size.ShouldBe(ByteQuantity.FromMebibytes(512));
         VolumePlanner.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
     }
 
