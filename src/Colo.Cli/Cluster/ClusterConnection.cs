@@ -39,22 +39,27 @@ internal sealed class ClusterConnection : IDisposable
             KubernetesClientConfiguration configuration = Configuration(kubeconfig, context);
             string inContext = string.IsNullOrEmpty(configuration.Namespace) ? "default" : configuration.Namespace;
             return new ClusterConnection(
-                KubernetesConnection.Open(configuration), configuration.Host, configuration.CurrentContext, @namespace ?? inContext, timeout);
+                KubernetesConnection.Open(configuration), configuration.Host, configuration.CurrentContext, @namespace ?? inContext,
+                timeout);
         }
-        catch (Exception e) when (e is KubeConfigException or FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException or
+        catch (Exception e)
+            when (e is KubeConfigException or FileNotFoundException or DirectoryNotFoundException or UnauthorizedAccessException or
             YamlDotNet.Core.YamlException or FormatException or System.Security.Cryptography.CryptographicException)
         {
             throw new CommandException(ExitCode.Usage, $"the kubeconfig cannot be used: {Sentence(e)}");
         }
     }
 
-    /// <summary>As kubectl looks for it: what is named, $KUBECONFIG (several files are one), ~/.kube/config, and the pod's service account last.</summary>
+    /// <summary>
+    /// As kubectl looks for it: what is named, $KUBECONFIG (several files are one), ~/.kube/config, and the pod's service account last.
+    /// </summary>
     private static KubernetesClientConfiguration Configuration(string? kubeconfig, string? context)
     {
         string? several = Environment.GetEnvironmentVariable("KUBECONFIG");
         if (kubeconfig is null && !string.IsNullOrEmpty(several))
         {
-            FileInfo[] files = [.. several.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries).Where(File.Exists).Select(f => new FileInfo(f))];
+            FileInfo[] files = [.. several.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries).Where(File.Exists)
+                .Select(f => new FileInfo(f))];
             return files.Length == 0
                 ? throw new FileNotFoundException($"$KUBECONFIG names {several}, which does not exist")
                 : files.Length == 1

@@ -8,7 +8,8 @@ namespace Colo.Cli.Cluster;
 /// <summary>Commands that submit a request to the operator and wait for its result.</summary>
 internal static class ClusterRequestCommands
 {
-    private static readonly Argument<string> Volume = new("volume") { Description = "The volume's name", HelpName = "volume", CompletionSources = { VolumeNames.Complete } };
+    private static readonly Argument<string> Volume =
+        new("volume") { Description = "The volume's name", HelpName = "volume", CompletionSources = { VolumeNames.Complete } };
 
     private static readonly Option<bool> Wait = new("--wait")
     {
@@ -27,7 +28,8 @@ internal static class ClusterRequestCommands
     {
         Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
         Command command = new("switchover", "Swap primary and secondary without losing a write") { Volume, to, Wait };
-        command.SetAction((parsed, token) => AskAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
+        command.SetAction(
+            (parsed, token) => AskAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
         return command.OnCluster();
     }
 
@@ -48,10 +50,12 @@ internal static class ClusterRequestCommands
         {
             if (result.GetValue(force) != (result.GetValue(accept) is not null))
             {
-                result.AddError("--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
+                result.AddError(
+                    "--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
             }
         });
-        command.SetAction((parsed, token) => AskAsync(parsed, volume => FailOver(volume, parsed.GetValue(accept), parsed.GetValue(point)), token));
+        command.SetAction(
+            (parsed, token) => AskAsync(parsed, volume => FailOver(volume, parsed.GetValue(accept), parsed.GetValue(point)), token));
         return command.OnCluster();
     }
 
@@ -74,13 +78,15 @@ internal static class ClusterRequestCommands
 
     private static string SecondaryOf(ClusterVolume volume) => volume.Readable().Status is { CurrentSecondary.Length: > 0 } status
         ? status.CurrentSecondary
-        : throw new CommandException(ExitCode.Failed, $"{volume.Namespace}/{volume.Name} has no secondary to switch to; name a node with --to");
+        : throw new CommandException(
+            ExitCode.Failed, $"{volume.Namespace}/{volume.Name} has no secondary to switch to; name a node with --to");
 
     private static VolumeRequest FailOver(ClusterVolume volume, string? uid, RecoveryPoint? recoveryPoint)
     {
         if (uid is not null && uid != volume.Uid)
         {
-            throw new CommandException(ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}; nothing was requested");
+            throw new CommandException(
+                ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}; nothing was requested");
         }
 
         return VolumeRequest.FailOver(volume.Readable().Status?.Term ?? 0, uid, recoveryPoint);
@@ -130,10 +136,12 @@ internal static class ClusterRequestCommands
 
     private static int Report(string what, RequestStatus? outcome, TimeSpan took) => outcome switch
     {
-        { Outcome: RequestOutcome.Fulfilled } => Say($"{what} {(outcome.Verb == "resync" ? "has begun" : "is done")}: {outcome.Message} ({took.TotalMilliseconds:0} ms)"),
+        { Outcome: RequestOutcome.Fulfilled } =>
+            Say($"{what} {(outcome.Verb == "resync" ? "has begun" : "is done")}: {outcome.Message} ({took.TotalMilliseconds:0} ms)"),
         { Outcome: RequestOutcome.Refused } => throw new CommandException(ExitCode.Failed, $"{what} was refused: {outcome.Message}"),
         { } => throw new CommandException(ExitCode.Failed, $"{what} failed: {outcome.Message}"),
-        null => throw new CommandException(ExitCode.Failed, $"{what} was accepted, but its result is unknown; see `{CalledAs.Command} events`"),
+        null =>
+            throw new CommandException(ExitCode.Failed, $"{what} was accepted, but its result is unknown; see `{CalledAs.Command} events`"),
     };
 
     private static int Say(string sentence)

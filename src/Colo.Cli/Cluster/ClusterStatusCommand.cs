@@ -45,7 +45,8 @@ internal static class ClusterStatusCommand
         {
             using ClusterConnection cluster = parsed.Connect(parsed.TimeoutOfReading());
             StatusQuery query = new(
-                new VolumeClient(cluster), parsed.GetValue(volume), parsed.GetValue(ClusterOptions.AllNamespaces), parsed.GetValue(output) ?? ClusterOutput.Text);
+                new VolumeClient(cluster), parsed.GetValue(volume), parsed.GetValue(ClusterOptions.AllNamespaces),
+                parsed.GetValue(output) ?? ClusterOutput.Text);
             return parsed.GetValue(watch) ? await WatchAsync(query, token) : await ShowAsync(query, token);
         });
         return command.OnCluster();
@@ -94,7 +95,8 @@ internal static class ClusterStatusCommand
     }
 
     private static async Task DrawUntilCancelledAsync(
-        StatusQuery query, IReadOnlyList<ClusterVolume> volumes, Informer<JsonObject> informer, SemaphoreSlim changed, CancellationToken token)
+        StatusQuery query, IReadOnlyList<ClusterVolume> volumes, Informer<JsonObject> informer, SemaphoreSlim changed,
+        CancellationToken token)
     {
         bool forPeople = query.Output is ClusterOutput.Text or ClusterOutput.Wide;
         using LiveScreen? screen = forPeople ? new LiveScreen() : null;

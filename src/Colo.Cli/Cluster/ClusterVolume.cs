@@ -49,7 +49,8 @@ internal sealed class ClusterVolume
 
     public ReplicatedVolumeStatus Status => Volume?.Status ?? new ReplicatedVolumeStatus();
 
-    public string? Annotation(string key) => resource.Metadata.Annotations is { } all && all.TryGetValue(key, out string? value) ? value : null;
+    public string? Annotation(string key) =>
+        resource.Metadata.Annotations is { } all && all.TryGetValue(key, out string? value) ? value : null;
 
     /// <summary>As the API server holds it, for programs; without managedFields, as kubectl shows it.</summary>
     public JsonObject Document()
@@ -61,5 +62,6 @@ internal sealed class ClusterVolume
 
     /// <exception cref="CommandException">it cannot be read.</exception>
     public ReplicatedVolume Readable() => Volume ??
-        throw new CommandException(ExitCode.Failed, $"{Namespace}/{Name} is not a ReplicatedVolume that this version of coloctl reads: {Problem}");
+        throw new CommandException(
+            ExitCode.Failed, $"{Namespace}/{Name} is not a ReplicatedVolume that this version of coloctl reads: {Problem}");
 }

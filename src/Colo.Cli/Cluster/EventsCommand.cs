@@ -71,6 +71,7 @@ internal static class EventsCommand
     }
 
     private static string AgeOf(ClusterEvent happened, DateTimeOffset now) => happened.Count > 1
-        ? string.Create(CultureInfo.InvariantCulture, $"{Age.Span(now - happened.Time)} (x{happened.Count} over {Age.Span(now - happened.First)})")
+        ? string.Create(
+            CultureInfo.InvariantCulture, $"{Age.Span(now - happened.Time)} (x{happened.Count} over {Age.Span(now - happened.First)})")
         : Age.Span(now - happened.Time);
 }

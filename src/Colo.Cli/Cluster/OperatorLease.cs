@@ -74,7 +74,8 @@ internal sealed class OperatorLease
             return (false, $"no operator runs in this cluster (there is no Lease {Name}), or one without leader election");
         }
 
-        V1Lease? renewed = now.FirstOrDefault(l => before.All(b => b.Metadata.Uid != l.Metadata.Uid || b.Metadata.ResourceVersion != l.Metadata.ResourceVersion) && Held(l));
+        V1Lease? renewed = now.FirstOrDefault(
+            l => before.All(b => b.Metadata.Uid != l.Metadata.Uid || b.Metadata.ResourceVersion != l.Metadata.ResourceVersion) && Held(l));
         if (renewed is not null)
         {
             return (true, $"the operator runs ({renewed.Spec.HolderIdentity} renews the Lease {Full(renewed)})");
@@ -97,7 +98,8 @@ internal sealed class OperatorLease
         try
         {
             ResourceClient<V1Lease> leases = new(cluster.Client, ResourceTypes.Leases) { RequestTimeout = cluster.Timeout };
-            return [.. (await leases.ListAsync(new ListOptions { FieldSelector = $"metadata.name={Name}" }, token)).Items.Select(r => r.Value)];
+            return [.. (await leases.ListAsync(new ListOptions { FieldSelector = $"metadata.name={Name}" }, token))
+                .Items.Select(r => r.Value)];
         }
         catch (ApiException)
         {

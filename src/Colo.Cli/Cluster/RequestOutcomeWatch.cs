@@ -121,7 +121,8 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         return now switch
         {
             RequestProgress.Answered => seen.Status.LastRequest,
-            RequestProgress.Replaced => throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile; see status"),
+            RequestProgress.Replaced =>
+                throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile; see status"),
             _ => null,
         };
     }

@@ -50,7 +50,8 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
         return Output == ClusterOutput.Json ? VolumeDocument.ToJson(document) + "\n" : VolumeDocument.ToYaml(document);
     }
 
-    public void Render(IAnsiConsole console, IReadOnlyList<ClusterVolume> volumes, IReadOnlyList<ClusterEvent>? events, string? warning = null)
+    public void Render(
+        IAnsiConsole console, IReadOnlyList<ClusterVolume> volumes, IReadOnlyList<ClusterEvent>? events, string? warning = null)
     {
         DateTimeOffset now = DateTimeOffset.UtcNow;
         bool wide = Output == ClusterOutput.Wide;
@@ -69,7 +70,8 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
         }
         else
         {
-            IReadOnlyList<VolumeEvent> shown = [.. (events ?? []).Select(e => new VolumeEvent(e.Time, e.Reason, e.Count > 1 ? $"{e.Message} (x{e.Count})" : e.Message))];
+            IReadOnlyList<VolumeEvent> shown =
+                [.. (events ?? []).Select(e => new VolumeEvent(e.Time, e.Reason, e.Count > 1 ? $"{e.Message} (x{e.Count})" : e.Message))];
             StatusView.Render(console, new VolumeReport(volumes[0].Readable(), shown), now, wide);
             if (events is null)
             {

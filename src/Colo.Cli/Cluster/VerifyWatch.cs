@@ -9,12 +9,15 @@ internal static class VerifyWatch
 {
     private static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
 
-    /// <summary>The operator writes the status a moment after it has begun. If the agent dies in between, the status never shows this comparison.</summary>
+    /// <summary>
+    /// The operator writes the status a moment after it has begun. If the agent dies in between, the status never shows this comparison.
+    /// </summary>
     private static readonly TimeSpan AppearsWithin = TimeSpan.FromSeconds(60);
 
     /// <param name="limit">Null: wait as long as it runs.</param>
     /// <exception cref="CommandException">It did not complete, or not within the limit.</exception>
-    public static async Task<int> UntilEndedAsync(VolumeClient client, ClusterVolume volume, string id, TimeSpan? limit, CancellationToken token)
+    public static async Task<int> UntilEndedAsync(
+        VolumeClient client, ClusterVolume volume, string id, TimeSpan? limit, CancellationToken token)
     {
         string name = $"{volume.Namespace}/{volume.Name}";
         VerifyProgressLine line = new(volume.Name, Console.Error);
@@ -33,12 +36,14 @@ internal static class VerifyWatch
             TimeSpan waited = Stopwatch.GetElapsedTime(start);
             if (latest?.Id != id && waited > AppearsWithin)
             {
-                throw new CommandException(ExitCode.Failed, $"verify of {name}: it began, and the status does not show it; see `{CalledAs.Command} events`");
+                throw new CommandException(
+                    ExitCode.Failed, $"verify of {name}: it began, and the status does not show it; see `{CalledAs.Command} events`");
             }
 
             if (waited > limit)
             {
-                throw new CommandException(ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}; it continues: see status");
+                throw new CommandException(
+                    ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}; it continues: see status");
             }
 
             await Task.Delay(Poll, token);

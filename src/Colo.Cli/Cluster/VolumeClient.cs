@@ -12,7 +12,8 @@ internal sealed class VolumeClient
 
     /// <summary>Read as they are: what is printed for programs is the API server's own document, and one object that we cannot read
     /// does not hide the others.</summary>
-    private static readonly ResourceType<JsonObject> Type = new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
+    private static readonly ResourceType<JsonObject> Type =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
 
     private readonly ResourceClient<JsonObject> resources;
 
@@ -25,16 +26,20 @@ internal sealed class VolumeClient
     public ClusterConnection Cluster { get; }
 
     /// <returns>Null: there is none.</returns>
-    public Task<ClusterVolume?> FindAsync(string @namespace, string name, CancellationToken token) => ClusterFault.ExplainedAsync(Cluster, async () =>
+    public Task<ClusterVolume?> FindAsync(string @namespace, string name, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, async () =>
         await resources.FindAsync(new ObjectKey(@namespace, name), token) is { } found ? new ClusterVolume(found) : null);
 
     /// <param name="namespace">Null: all of them.</param>
     /// <returns>In the order of namespace and name.</returns>
-    public Task<IReadOnlyList<ClusterVolume>> ListAsync(string? @namespace, CancellationToken token) => ClusterFault.ExplainedAsync(Cluster, async () =>
+    public Task<IReadOnlyList<ClusterVolume>> ListAsync(string? @namespace, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, async () =>
         Sorted((await resources.ListAsync(new ListOptions { Namespace = @namespace }, token)).Items));
 
-    public Task<ClusterVolume> PatchAsync(ClusterVolume volume, JsonObject mergePatch, CancellationToken token) => ClusterFault.ExplainedAsync(Cluster, async () =>
-        new ClusterVolume(await resources.MergePatchAsync(new ObjectKey(volume.Namespace, volume.Name), mergePatch, subresource: null, token)));
+    public Task<ClusterVolume> PatchAsync(ClusterVolume volume, JsonObject mergePatch, CancellationToken token) =>
+        ClusterFault.ExplainedAsync(Cluster, async () =>
+        new ClusterVolume(
+            await resources.MergePatchAsync(new ObjectKey(volume.Namespace, volume.Name), mergePatch, subresource: null, token)));
 
     /// <summary>Follows them from list and watch; not running yet.</summary>
     /// <param name="namespace">Null: all of them.</param>
@@ -47,5 +52,6 @@ internal sealed class VolumeClient
         NullLogger.Instance);
 
     public static IReadOnlyList<ClusterVolume> Sorted(IEnumerable<Resource<JsonObject>> resources) =>
-        [.. resources.Select(r => new ClusterVolume(r)).OrderBy(v => v.Namespace, StringComparer.Ordinal).ThenBy(v => v.Name, StringComparer.Ordinal)];
+        [.. resources.Select(r => new ClusterVolume(r)).OrderBy(v => v.Namespace, StringComparer.Ordinal)
+            .ThenBy(v => v.Name, StringComparer.Ordinal)];
 }

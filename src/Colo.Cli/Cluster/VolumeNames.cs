@@ -23,7 +23,8 @@ internal static class VolumeNames
             using ClusterConnection cluster = context.ParseResult.Connect(timeout);
             using CancellationTokenSource limit = new(timeout);
             string? @namespace = context.ParseResult.GetValue(ClusterOptions.AllNamespaces) ? null : cluster.Namespace;
-            return [.. new VolumeClient(cluster).ListAsync(@namespace, limit.Token).GetAwaiter().GetResult().Select(v => new CompletionItem(v.Name))];
+            return [.. new VolumeClient(cluster).ListAsync(@namespace, limit.Token).GetAwaiter().GetResult()
+                .Select(v => new CompletionItem(v.Name))];
         }
         catch (Exception e) when (e is CommandException or OperationCanceledException)
         {

@@ -24,7 +24,8 @@ internal static class VolumeTable
         grid.AddRow([.. columns.Select(c => SafeText.Of(c, new Style(decoration: Decoration.Bold)))]);
         foreach (ClusterVolume volume in volumes)
         {
-            IEnumerable<Text> row = [.. namespaces ? (Text[])[SafeText.Of(volume.Namespace)] : [], .. Row(volume, now), .. wide ? Wide(volume) : []];
+            IEnumerable<Text> row =
+                [.. namespaces ? (Text[])[SafeText.Of(volume.Namespace)] : [], .. Row(volume, now), .. wide ? Wide(volume) : []];
             grid.AddRow([.. row]);
         }
 

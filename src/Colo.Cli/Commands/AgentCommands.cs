@@ -77,7 +77,8 @@ internal static class AgentCommands
             LocalLayout layout = parsed.Layout();
             string name = parsed.GetValue(whose)!;
             string file = name == "control" ? layout.ControlLog : layout.AgentLog(Find(parsed, name).Process.Node);
-            ProcessStartInfo tail = new("tail", ["-n", $"{parsed.GetValue(lines)}", .. parsed.GetValue(follow) ? ["-F"] : Array.Empty<string>(), file]);
+            ProcessStartInfo tail =
+                new("tail", ["-n", $"{parsed.GetValue(lines)}", .. parsed.GetValue(follow) ? ["-F"] : Array.Empty<string>(), file]);
             using Process process = Process.Start(tail) ?? throw new CommandException(ExitCode.Failed, "tail did not start");
             await process.WaitForExitAsync(token);
             return process.ExitCode == 0 ? ExitCode.Ok : ExitCode.Failed;

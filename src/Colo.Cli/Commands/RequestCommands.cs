@@ -27,7 +27,8 @@ internal static class RequestCommands
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
         Command command = new("switchover", "Swap primary and secondary without losing a write") { volume, to, timeout };
         command.SetAction((parsed, token) => AskAsync(
-            parsed.Layout(), new ControlRequest("switchover", parsed.GetValue(volume)) { To = parsed.GetValue(to) }, parsed.GetValue(timeout), token));
+            parsed.Layout(), new ControlRequest("switchover", parsed.GetValue(volume)) { To = parsed.GetValue(to) },
+            parsed.GetValue(timeout), token));
         return command;
     }
 
@@ -50,13 +51,15 @@ internal static class RequestCommands
         {
             if (result.GetValue(force) != (result.GetValue(accept) is not null))
             {
-                result.AddError("--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
+                result.AddError(
+                    "--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
             }
         });
         command.SetAction((parsed, token) =>
         {
             FailoverRequest failover = new(0, parsed.GetValue(point), parsed.GetValue(accept), parsed.GetValue(accept) is not null);
-            return AskAsync(parsed.Layout(), new ControlRequest("failover", parsed.GetValue(volume)) { Failover = failover }, parsed.GetValue(timeout), token);
+            return AskAsync(parsed.Layout(), new ControlRequest("failover", parsed.GetValue(volume)) { Failover = failover },
+                parsed.GetValue(timeout), token);
         });
         return command;
     }
@@ -65,7 +68,8 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for its end", TimeSpan.FromDays(1).TotalSeconds);
-        Command command = new("verify", "Compare both copies while the guest writes, and repair what differs from the primary; exit code 5 if something differed")
+        Command command = new("verify",
+            "Compare both copies while the guest writes, and repair what differs from the primary; exit code 5 if something differed")
         {
             volume, timeout,
         };
@@ -76,9 +80,11 @@ internal static class RequestCommands
             ControlReply begun = await RequireAsync(parsed.Layout(), request, bound, token);
             string name = begun.Volumes.Single().Volume.Metadata.Name;
             VerifyProgressLine line = new(name, Console.Error);
-            return await new VolumeWaiter(parsed.Layout(), Console.Error).UntilAsync(name, s => line.HasEnded(s.Verify, request.Id), bound, token) is { } ended
+            return await new VolumeWaiter(parsed.Layout(), Console.Error)
+                .UntilAsync(name, s => line.HasEnded(s.Verify, request.Id), bound, token) is { } ended
                 ? VerifyOutcome.Report(name, ended.Single().Volume.Status!.Verify!)
-                : throw new CommandException(ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}; it continues: see status");
+                : throw new CommandException(
+                    ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}; it continues: see status");
         });
         return command;
     }
@@ -116,7 +122,8 @@ internal static class RequestCommands
     }
 
     /// <exception cref="CommandException">It failed, or had no outcome within the time.</exception>
-    private static async Task<ControlReply> RequireAsync(LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
+    private static async Task<ControlReply> RequireAsync(
+        LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(timeout);
@@ -127,7 +134,8 @@ internal static class RequestCommands
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
-            throw new CommandException(ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}; it continues: see status");
+            throw new CommandException(
+                ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}; it continues: see status");
         }
     }
 }

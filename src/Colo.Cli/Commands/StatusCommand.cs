@@ -27,7 +27,8 @@ internal static class StatusCommand
         Option<OutputFormat?> output = CommonOptions.Choice<OutputFormat>(
             "Output format (default: text)", "--output", "-o");
         Option<bool> watch = new("--watch", "-w") { Description = "Show it again every second until Ctrl-C" };
-        Command command = new("status", "Show the volumes: replicas, checkpoint, buffer, errors, resync, endpoints") { volume, output, watch };
+        Command command =
+            new("status", "Show the volumes: replicas, checkpoint, buffer, errors, resync, endpoints") { volume, output, watch };
         command.SetAction((parsed, token) => RunAsync(
             parsed.Layout(), parsed.GetValue(volume), parsed.GetValue(output) ?? OutputFormat.Text, parsed.GetValue(watch), token));
         return command;
@@ -73,7 +74,8 @@ internal static class StatusCommand
         switch (output)
         {
             case OutputFormat.Json:
-                Console.WriteLine(reports.Count == 1 ? VolumeDocument.ToJson(reports[0].Volume) : VolumeDocument.ToJson(reports.Select(r => r.Volume)));
+                Console.WriteLine(
+                    reports.Count == 1 ? VolumeDocument.ToJson(reports[0].Volume) : VolumeDocument.ToJson(reports.Select(r => r.Volume)));
                 break;
             case OutputFormat.Yaml:
                 Console.Write(string.Join("---\n", reports.Select(r => VolumeDocument.ToYaml(r.Volume))));
@@ -109,14 +111,16 @@ internal static class StatusCommand
 
     /// <returns>Driven: the control loop answered; else what the records and the agents say.</returns>
     /// <exception cref="CommandException">nothing is set up, or there is no such volume.</exception>
-    private static async Task<(IReadOnlyList<VolumeReport> Reports, bool Driven)> ReadAsync(LocalLayout layout, string? volume, CancellationToken token)
+    private static async Task<(IReadOnlyList<VolumeReport> Reports, bool Driven)> ReadAsync(
+        LocalLayout layout, string? volume, CancellationToken token)
     {
         LocalState state = LocalState.LoadRequired(layout);
         ControlReply? reply = await new ControlClient(layout).TryAskAsync(new ControlRequest("status", volume), token);
         IReadOnlyList<VolumeReport> reports = reply?.Volumes ?? await DirectStatus.ReadAsync(layout, state, token);
         reports = [.. reports.Where(r => volume is null || r.Volume.Metadata.Name == volume)];
         return reports.Count == 0 && volume is not null
-            ? throw new CommandException(ExitCode.Usage, $"no volume '{volume}'; there are: {string.Join(", ", state.Volumes.Select(v => v.Name))}")
+            ? throw new CommandException(
+                ExitCode.Usage, $"no volume '{volume}'; there are: {string.Join(", ", state.Volumes.Select(v => v.Name))}")
             : (reports, reply is not null);
     }
 }

@@ -6,7 +6,9 @@ using Colo.Control;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>`coloctl local up`: two agents, the embedded arbiter, a control loop, and the volumes of the manifests until Protected.</summary>
+/// <summary>
+/// `coloctl local up`: two agents, the embedded arbiter, a control loop, and the volumes of the manifests until Protected.
+/// </summary>
 internal static class UpCommand
 {
     private static readonly string[] Nodes = ["node-a", "node-b"];
@@ -19,7 +21,8 @@ internal static class UpCommand
             HelpName = "volume.yaml",
             AllowMultipleArgumentsPerToken = false,
         };
-        Option<bool> foreground = new("--foreground") { Description = "Run the control loop here until Ctrl-C, then stop the agents (data is kept)" };
+        Option<bool> foreground =
+            new("--foreground") { Description = "Run the control loop here until Ctrl-C, then stop the agents (data is kept)" };
         Option<bool> restart = new("--restart-agents") { Description = "Restart agents that exit" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait until every volume is Protected", 60);
         Command command = new("up", "Start two agents and a control loop, and bring the volumes of the manifests up")
@@ -27,7 +30,8 @@ internal static class UpCommand
             files, foreground, restart, timeout,
         };
         command.SetAction((parsed, token) => RunAsync(
-            parsed.Layout(), parsed.GetValue(files) ?? [], parsed.GetValue(foreground), parsed.GetValue(restart), parsed.GetValue(timeout), token));
+            parsed.Layout(), parsed.GetValue(files) ?? [], parsed.GetValue(foreground), parsed.GetValue(restart), parsed.GetValue(timeout),
+            token));
         return command;
     }
 
@@ -72,7 +76,8 @@ internal static class UpCommand
         loop.Start(Environment.ProcessPath!, ["local", "control", "--dir", layout.Root]);
 
     /// <summary>The agents, and the control loop in place of the former one.</summary>
-    private static async Task StartAsync(LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
+    private static async Task StartAsync(
+        LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {
         BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
         layout.Create(state.Nodes, state.Pools);
@@ -100,7 +105,8 @@ internal static class UpCommand
         foreach (string path in files)
         {
             string[] each = Directory.Exists(path)
-                ? [.. Directory.EnumerateFiles(path).Where(f => f.EndsWith(".yaml", StringComparison.Ordinal) || f.EndsWith(".yml", StringComparison.Ordinal)).Order(StringComparer.Ordinal)]
+                ? [.. Directory.EnumerateFiles(path).Where(f => f.EndsWith(".yaml", StringComparison.Ordinal)
+                    || f.EndsWith(".yml", StringComparison.Ordinal)).Order(StringComparer.Ordinal)]
                 : [path];
             foreach (string file in each)
             {
@@ -170,7 +176,8 @@ internal static class UpCommand
         }
     }
 
-    private static async Task StartAgentsAsync(LocalLayout layout, LocalState state, string binary, bool hasNewPool, CancellationToken token)
+    private static async Task StartAgentsAsync(
+        LocalLayout layout, LocalState state, string binary, bool hasNewPool, CancellationToken token)
     {
         List<AgentProcess> processes = [.. state.Agents.Select(a => new AgentProcess(layout, a))];
         foreach (AgentProcess process in processes.Where(p => hasNewPool && p.Pid is not null))

@@ -24,7 +24,8 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
             // A loop that has just started may not listen yet.
             if (reply is null && !await RunsAsync(loop, token))
             {
-                throw new CommandException(ExitCode.NotRunning, $"no control loop runs for {layout.Root}{Environment.NewLine}{loop.LogTail(15)}".TrimEnd());
+                throw new CommandException(
+                    ExitCode.NotRunning, $"no control loop runs for {layout.Root}{Environment.NewLine}{loop.LogTail(15)}".TrimEnd());
             }
 
             if (reply is { Volumes.Count: 0 })

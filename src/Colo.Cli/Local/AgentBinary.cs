@@ -25,8 +25,10 @@ public static class AgentBinary
             ExitCode.Usage, $"{Name} is neither next to coloctl nor built in this repository; name it in {Variable}");
     }
 
-    /// <summary>REPOSITORY/src/Colo.Cli/bin/Release/net10.0 -> REPOSITORY/src/Colo.Agent/bin/Release/net10.0. It is looked for nowhere else: another user may
-    /// have put a program of that name into a directory above.</summary>
+    /// <summary>
+    /// REPOSITORY/src/Colo.Cli/bin/Release/net10.0 -> REPOSITORY/src/Colo.Agent/bin/Release/net10.0. It is looked for nowhere else: another
+    /// user may have put a program of that name into a directory above.
+    /// </summary>
     private static string? FromBuildOutput()
     {
         string own = Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory);

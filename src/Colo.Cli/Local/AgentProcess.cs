@@ -57,7 +57,8 @@ public sealed class AgentProcess
         {
             if (process.Pid is null)
             {
-                throw new CommandException(ExitCode.Failed, $"the agent of {Node} exited during startup:{Environment.NewLine}{process.LogTail(15)}");
+                throw new CommandException(
+                    ExitCode.Failed, $"the agent of {Node} exited during startup:{Environment.NewLine}{process.LogTail(15)}");
             }
 
             if (Stopwatch.GetElapsedTime(start) > StartTimeout)

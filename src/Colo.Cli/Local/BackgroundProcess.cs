@@ -27,7 +27,9 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
                 return null;
             }
 
-            return parts.Length == 2 && int.TryParse(parts[0], CultureInfo.InvariantCulture, out int pid) && StartTime(pid) == parts[1] ? pid : null;
+            return parts.Length == 2 && int.TryParse(parts[0], CultureInfo.InvariantCulture, out int pid) && StartTime(pid) == parts[1]
+                ? pid
+                : null;
         }
     }
 

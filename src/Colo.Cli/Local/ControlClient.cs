@@ -35,5 +35,6 @@ public sealed class ControlClient(LocalLayout layout)
 
     public async Task<ControlReply> AskAsync(ControlRequest request, CancellationToken token) =>
         await TryAskAsync(request, token)
-        ?? throw new CommandException(ExitCode.NotRunning, $"no control loop runs for {layout.Root}; `coloctl local up -f volume.yaml` starts one");
+        ?? throw new CommandException(
+            ExitCode.NotRunning, $"no control loop runs for {layout.Root}; `coloctl local up -f volume.yaml` starts one");
 }

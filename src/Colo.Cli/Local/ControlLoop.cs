@@ -25,7 +25,8 @@ public sealed class ControlLoop : IDisposable
         this.layout = layout;
         this.log = log;
         state = LocalState.LoadRequired(layout);
-        agents = state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
+        agents =
+            state.Agents.ToDictionary(a => a.Node, a => new AgentConnection("unix:" + layout.AgentSocket(a.Node)), StringComparer.Ordinal);
         polled = new PolledAgents(agents, time);
     }
 
@@ -48,7 +49,8 @@ public sealed class ControlLoop : IDisposable
         finally
         {
             await stop.CancelAsync();
-            await Task.WhenAll([server, keeper, .. running]).ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
+            await Task.WhenAll([server, keeper, .. running])
+                .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
         }
     }
 
@@ -99,7 +101,8 @@ public sealed class ControlLoop : IDisposable
         {
             "checkpoint" => await loop.AskAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }, token),
             "failover" => await loop.AskAsync(RequestVerb.Failover,
-                (intent, status) => intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }, token),
+                (intent, status) =>
+                    intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }, token),
             "switchover" => await loop.AskAsync(RequestVerb.Switchover,
                 (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
             "verify" => await loop.AskAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),

@@ -48,7 +48,8 @@ public sealed class ControlServer(string socketPath, Func<ControlRequest, Cancel
             ControlReply reply;
             try
             {
-                ControlRequest request = JsonSerializer.Deserialize<ControlRequest>(line, ControlJson.Line) ?? throw new JsonException("no request");
+                ControlRequest request =
+                    JsonSerializer.Deserialize<ControlRequest>(line, ControlJson.Line) ?? throw new JsonException("no request");
                 reply = await answer(request, token);
             }
             catch (JsonException e)

@@ -10,7 +10,9 @@ namespace Colo.Cli.Local;
 /// </summary>
 public sealed class LocalLayout
 {
-    /// <summary>A unix socket's path has 107 bytes; the agent adds up to 76 of its own (uid and suffix), "/node-a" comes before it.</summary>
+    /// <summary>
+    /// A unix socket's path has 107 bytes; the agent adds up to 76 of its own (uid and suffix), "/node-a" comes before it.
+    /// </summary>
     private const int LongestRunDirectory = 107 - 76 - 7;
 
     public LocalLayout(string directory)
@@ -46,7 +48,9 @@ public sealed class LocalLayout
     {
         string? state = Environment.GetEnvironmentVariable("XDG_STATE_HOME");
         return Path.Combine(
-            string.IsNullOrEmpty(state) ? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".local", "state") : state,
+            string.IsNullOrEmpty(state)
+                ? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".local", "state")
+                : state,
             "colo");
     }
 
@@ -67,11 +71,15 @@ public sealed class LocalLayout
 
     public string AgentMemoryBuffers(string node) => Path.Combine(MemoryBuffers, node);
 
-    /// <summary>A link that always leads to the present primary's socket, so that a guest reconnects to the same path after a failover.</summary>
+    /// <summary>
+    /// A link that always leads to the present primary's socket, so that a guest reconnects to the same path after a failover.
+    /// </summary>
     public string GuestSocket(string volume) => Path.Combine(Run, volume + ".sock");
 
-    /// <summary>Requires that no other user created one of the directories, or can write to it. Those in /tmp and /dev/shm are gone after a reboot, and
-    /// another user could then create them, read the buffers, and answer in place of the control loop.</summary>
+    /// <summary>
+    /// Requires that no other user created one of the directories, or can write to it. Those in /tmp and /dev/shm are gone after a reboot,
+    /// and another user could then create them, read the buffers, and answer in place of the control loop.
+    /// </summary>
     /// <exception cref="UnsafeDirectoryException">Another user did, or can.</exception>
     public void RequireOwn()
     {

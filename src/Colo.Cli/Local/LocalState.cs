@@ -48,7 +48,8 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 
     /// <exception cref="CommandException">nothing is installed there.</exception>
     public static LocalState LoadRequired(LocalLayout layout) =>
-        Load(layout) ?? throw new CommandException(ExitCode.NotRunning, $"nothing is set up in {layout.Root}; `coloctl local up -f volume.yaml` does that");
+        Load(layout) ?? throw new CommandException(
+            ExitCode.NotRunning, $"nothing is set up in {layout.Root}; `coloctl local up -f volume.yaml` does that");
 
     public void Save(LocalLayout layout)
     {

@@ -19,7 +19,8 @@ public sealed class VolumeLoop
     private LocalVolume volume;
     private Pending? pending;
 
-    public VolumeLoop(LocalLayout layout, LocalVolume volume, IAgents agents, Action<VolumeIntent> saveIntent, TimeProvider time, TextWriter log)
+    public VolumeLoop(
+        LocalLayout layout, LocalVolume volume, IAgents agents, Action<VolumeIntent> saveIntent, TimeProvider time, TextWriter log)
     {
         this.layout = layout;
         this.saveIntent = saveIntent;
@@ -99,7 +100,8 @@ public sealed class VolumeLoop
     private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<ReconcileEvent> events)
     {
         Latest = Describe(status);
-        if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary && VolumeStatusBuilder.GuestOf(primary) is { } guest)
+        if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary
+            && VolumeStatusBuilder.GuestOf(primary) is { } guest)
         {
             GuestLink.Point(layout.GuestSocket(Name), guest.Socket);
         }

@@ -16,7 +16,8 @@ public static class DirectStatus
             List<VolumeReport> reports = [];
             foreach (LocalVolume volume in state.Volumes)
             {
-                VolumeObserver observer = new(volume.Uid, new PolledAgents(agents, TimeProvider.System), new VolumeRecordFile(layout.Records, volume.Uid), TimeProvider.System);
+                VolumeObserver observer = new(volume.Uid, new PolledAgents(agents, TimeProvider.System),
+                    new VolumeRecordFile(layout.Records, volume.Uid), TimeProvider.System);
                 VolumeObservation seen = await observer.ObserveAsync(volume.Manifest.Spec.StoragePool, [], poll: false, token);
                 VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Replicas, volume.Intent);
                 VolumePlan plan = VolumePlanner.Plan(input);

@@ -58,7 +58,8 @@ internal sealed class LiveScreen : IDisposable
 
         if (shown < lines.Length)
         {
-            frame.Append(shown == 0 ? "" : "\r\n").Append($"... {lines.Length - shown} more lines: the window is too low").Append(ClearRestOfLine);
+            frame.Append(shown == 0 ? "" : "\r\n").Append($"... {lines.Length - shown} more lines: the window is too low")
+                .Append(ClearRestOfLine);
         }
 
         return frame.Append(ClearRestOfScreen).ToString();

@@ -169,10 +169,12 @@ public static class StatusView
 
     private static Grid Events(IReadOnlyList<VolumeEvent> events, DateTimeOffset now)
     {
-        Grid grid = new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();
+        Grid grid =
+            new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();
         foreach (VolumeEvent happened in events)
         {
-            grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Kind), SafeText.Of(happened.Message));
+            grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Kind),
+                SafeText.Of(happened.Message));
         }
 
         return grid;
@@ -190,7 +192,8 @@ public static class StatusView
         foreach (VolumeCondition condition in status.Conditions)
         {
             string since = condition.LastTransitionTime is { } at ? Age.Span(now - at) : "";
-            grid.AddRow(SafeText.Of(condition.Type), SafeText.Of(condition.Status), SafeText.Of(since, new Style(Color.Grey)), SafeText.Of(condition.Reason), SafeText.Of(condition.Message));
+            grid.AddRow(SafeText.Of(condition.Type), SafeText.Of(condition.Status), SafeText.Of(since, new Style(Color.Grey)),
+                SafeText.Of(condition.Reason), SafeText.Of(condition.Message));
         }
 
         return grid;
@@ -200,7 +203,8 @@ public static class StatusView
     {
         int filled = (int)Math.Clamp(ratio * BarWidth, 0, BarWidth);
         string bar = new string('█', filled) + new string('░', BarWidth - filled);
-        return SafeText.Of(string.Create(CultureInfo.InvariantCulture, $"{bar} {ratio * 100,5:0.0} %  {caption}"), new Style(ratio > warnAbove ? Color.Yellow : Color.Default));
+        return SafeText.Of(string.Create(CultureInfo.InvariantCulture, $"{bar} {ratio * 100,5:0.0} %  {caption}"),
+            new Style(ratio > warnAbove ? Color.Yellow : Color.Default));
     }
 
     private static Grid Pairs() => new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();

@@ -8,10 +8,13 @@ internal static class VerifyOutcome
 {
     public static string Describe(VerifyStatus verify)
     {
-        string different = verify.DifferentBytes.Bytes == 0 ? "" : $"{verify.DifferentBytes.ToDisplayString()} differed and were copied from the primary";
+        string different = verify.DifferentBytes.Bytes == 0
+            ? ""
+            : $"{verify.DifferentBytes.ToDisplayString()} differed and were copied from the primary";
         return verify.State switch
         {
-            VerifyState.Running => string.Create(CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
+            VerifyState.Running => string.Create(
+                CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
             VerifyState.Completed => different.Length > 0 ? different : "both copies are equal",
             _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: {verify.Message}{(different.Length > 0 ? "; " : "")}{different}",
         };

@@ -7,7 +7,9 @@ using Grpc.Net.Client;
 
 namespace Colo.Control;
 
-/// <summary>gRPC to one agent: <c>unix:/path</c>, or <c>host:port</c> with or without TLS. Each call has a deadline; nothing here retries.</summary>
+/// <summary>
+/// gRPC to one agent: <c>unix:/path</c>, or <c>host:port</c> with or without TLS. Each call has a deadline; nothing here retries.
+/// </summary>
 public sealed class AgentConnection : IDisposable
 {
     private const string UnixPrefix = "unix:";
@@ -20,7 +22,9 @@ public sealed class AgentConnection : IDisposable
 
     private readonly GrpcChannel channel;
 
-    /// <param name="tls">Null, or a unix socket: plain text. <see cref="AgentTls"/> makes options that take rotated certificates up, for one node.</param>
+    /// <param name="tls">
+    /// Null, or a unix socket: plain text. <see cref="AgentTls"/> makes options that take rotated certificates up, for one node.
+    /// </param>
     public AgentConnection(string address, SslClientAuthenticationOptions? tls = null)
     {
         Address = address;
@@ -43,7 +47,8 @@ public sealed class AgentConnection : IDisposable
             handler.SslOptions = tls;
         }
 
-        channel = GrpcChannel.ForAddress(unix ? "http://localhost" : $"{(tls is null ? "http" : "https")}://{address}", new GrpcChannelOptions
+        channel =
+            GrpcChannel.ForAddress(unix ? "http://localhost" : $"{(tls is null ? "http" : "https")}://{address}", new GrpcChannelOptions
         {
             HttpHandler = new SmallReplyHandler(handler),
             CompressionProviders = [],

@@ -13,7 +13,8 @@ internal readonly record struct AgentPoll(StatusReply? Reply, string Fault)
     {
         try
         {
-            return new(await client.StatusAsync(new StatusRequest { Uid = uid }, deadline: DateTime.UtcNow + bound, cancellationToken: token), "");
+            return new(
+                await client.StatusAsync(new StatusRequest { Uid = uid }, deadline: DateTime.UtcNow + bound, cancellationToken: token), "");
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
         {

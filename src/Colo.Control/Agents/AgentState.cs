@@ -210,7 +210,9 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         return before;
     }
 
-    /// <summary>An announcement matters until the answers that were requested before it are in, which takes a second. So the older half can go.</summary>
+    /// <summary>
+    /// An announcement matters until the answers that were requested before it are in, which takes a second. So the older half can go.
+    /// </summary>
     private void Announced(string uid)
     {
         announcedAt[uid] = messageCount;

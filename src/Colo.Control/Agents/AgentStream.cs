@@ -23,7 +23,8 @@ internal sealed class AgentStream : IAsyncDisposable
     private readonly Task running;
     private readonly SemaphoreSlim pollSlots = new(MaxConcurrentPolls, MaxConcurrentPolls);
 
-    public AgentStream(string node, string address, AgentWatcherOptions options, TimeProvider time, ILogger log, Action<AgentChange> changed, AgentState state)
+    public AgentStream(string node, string address, AgentWatcherOptions options, TimeProvider time, ILogger log,
+        Action<AgentChange> changed, AgentState state)
     {
         (this.node, this.options, this.time, this.log, this.changed, this.state) = (node, options, time, log, changed, state);
         Connection = new AgentConnection(address, options.Tls?.For(node));
@@ -101,7 +102,8 @@ internal sealed class AgentStream : IAsyncDisposable
 
             // Reconnect quickly if the agent answered. Otherwise back off.
             wait = state.MessageCount != heardBefore ? options.FirstReconnect : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
-            await Task.Delay(wait, time, token).ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            await Task.Delay(wait, time, token)
+                .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }
     }
 

@@ -6,10 +6,13 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Mutual TLS to agents: each must show a certificate of the authority, and one that is for its node (<see cref="CertificateNames"/>). Addresses are not
-/// compared: agents move.
+/// Mutual TLS to agents: each must show a certificate of the authority, and one that is for its node (<see cref="CertificateNames"/>).
+/// Addresses are not compared: agents move.
 /// </summary>
-/// <param name="Own">This program's certificate and the authorities that it trusts. Called for each handshake, so that a renewed certificate needs no restart.</param>
+/// <param name="Own">
+/// This program's certificate and the authorities that it trusts. Called for each handshake, so that a renewed certificate needs no
+/// restart.
+/// </param>
 public sealed record AgentTls(Func<CertificateSet> Own)
 {
     /// <summary>DNS names of which an agent's certificate must carry one, alone or with its node's name in front; *: any.</summary>
@@ -26,7 +29,9 @@ public sealed record AgentTls(Func<CertificateSet> Own)
 
         // Throw instead of returning false, so that the reason reaches the user.
         RemoteCertificateValidationCallback = (_, presented, sent, _) =>
-            Refusal(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore, node) is { } refusal ? throw new AuthenticationException(refusal) : true,
+            Refusal(presented as X509Certificate2, sent?.ChainPolicy.ExtraStore, node) is { } refusal
+                ? throw new AuthenticationException(refusal)
+                : true,
     };
 
     /// <summary>Why agents will refuse this program's own certificate; null: no reason is known. An agent that
@@ -46,7 +51,8 @@ public sealed record AgentTls(Func<CertificateSet> Own)
 
         string who = $"the agent's certificate ({presented.Subject})";
         return Own().Distrust(presented, sentAlong) is { } fault ? $"{who} is {fault}"
-            : CertificateNames.Refusal(presented, AgentNames, node, NodeNamesRequired) is { } refusal ? $"{who} is not for {node}: {refusal}"
+            : CertificateNames.Refusal(
+                presented, AgentNames, node, NodeNamesRequired) is { } refusal ? $"{who} is not for {node}: {refusal}"
             : null;
     }
 }

@@ -31,7 +31,8 @@ public sealed class PolledAgents : IAgents
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         await Task.WhenAll(nodes.Select(node => LookAsync(uid, node, token)));
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) => LookAsync(uid, nodes, token);
+    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        LookAsync(uid, nodes, token);
 
     public Contracts.Agent.AgentClient Client(string node) => agents.TryGetValue(node, out AgentConnection? agent)
         ? agent.Client

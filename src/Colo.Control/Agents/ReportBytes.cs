@@ -23,9 +23,11 @@ internal sealed class ReportBytes(Func<int> agents)
         }
 
         // Above the limit for all, only an agent with more than its share is refused. So a few that report much cannot silence the others.
-        if (after > before && Volatile.Read(ref all) + after - before > ReportLimits.MaxBytes && after > ReportLimits.MaxBytes / Math.Max(1, agents()))
+        if (after > before && Volatile.Read(ref all) + after - before > ReportLimits.MaxBytes
+            && after > ReportLimits.MaxBytes / Math.Max(1, agents()))
         {
-            throw new InvalidDataException($"all agents report volumes of more than {ReportLimits.MaxBytes >> 20} MiB, and this one more than its share");
+            throw new InvalidDataException(
+                $"all agents report volumes of more than {ReportLimits.MaxBytes >> 20} MiB, and this one more than its share");
         }
 
         Interlocked.Add(ref all, after - before);

@@ -53,7 +53,8 @@ internal static class ReportCheck
                     throw Impossible(field, number);
                 case double number when !double.IsFinite(number):
                     throw Impossible(field, number);
-                case Timestamp time when time.Seconds < 0 || time.Seconds > DateTimeOffset.MaxValue.ToUnixTimeSeconds() || !IsFraction(time.Nanos):
+                case Timestamp time when time.Seconds < 0 || time.Seconds > DateTimeOffset.MaxValue.ToUnixTimeSeconds()
+                    || !IsFraction(time.Nanos):
                     throw Impossible(field, time.Seconds);
                 case Duration time when time.Seconds < 0 || time.Seconds > MaxSeconds || !IsFraction(time.Nanos):
                     throw Impossible(field, time.Seconds);

@@ -7,11 +7,14 @@ internal static class ReportDiff
 {
     public static bool Differs(VolumeStatus before, VolumeStatus now) =>
         before.Role != now.Role || before.State != now.State || before.Term != now.Term || before.SecondaryState != now.SecondaryState ||
-        before.Connected != now.Connected || before.Suspended != now.Suspended || before.Fault != now.Fault || !Equals(before.Error, now.Error) ||
-        before.CheckpointWanted != now.CheckpointWanted || before.HoldsOlder != now.HoldsOlder || before.HoldsCheckpoint != now.HoldsCheckpoint ||
+        before.Connected != now.Connected || before.Suspended != now.Suspended || before.Fault != now.Fault
+            || !Equals(before.Error, now.Error) ||
+        before.CheckpointWanted != now.CheckpointWanted || before.HoldsOlder != now.HoldsOlder
+            || before.HoldsCheckpoint != now.HoldsCheckpoint ||
         before.Content != now.Content ||
         !Equals(before.Endpoints, now.Endpoints) || before.Generation != now.Generation ||
-        before.AttachFailure != now.AttachFailure || before.RecordRevision != now.RecordRevision || (before.Resync is null) != (now.Resync is null) ||
+        before.AttachFailure != now.AttachFailure || before.RecordRevision != now.RecordRevision
+            || (before.Resync is null) != (now.Resync is null) ||
         before.SizeBytes != now.SizeBytes || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State ||
         (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0);
 

@@ -10,7 +10,9 @@ namespace Colo.Control;
 /// <summary>Limits on reports, so that a compromised agent cannot exhaust the control plane's memory.</summary>
 internal static class ReportLimits
 {
-    /// <summary>The status of one volume or of one node. An ordinary one has less than 1 KiB. Its longest part is the message of an error.</summary>
+    /// <summary>
+    /// The status of one volume or of one node. An ordinary one has less than 1 KiB. Its longest part is the message of an error.
+    /// </summary>
     public const int MaxStatusBytes = 16 << 10;
 
     /// <summary>In one message: each volume that an agent can hold (its --max-volumes is at most 4,096), and the node.</summary>
@@ -34,7 +36,9 @@ internal static class ReportLimits
     /// <summary>What is kept of one agent: its volumes as in one message.</summary>
     public const long MaxBytesPerAgent = MaxMessageBytes;
 
-    /// <summary>What is kept of all agents. In memory it takes about twice as much, which is half of the chart's limit for the operator.</summary>
+    /// <summary>
+    /// What is kept of all agents. In memory it takes about twice as much, which is half of the chart's limit for the operator.
+    /// </summary>
     public const long MaxBytes = 128 << 20;
 
     /// <summary>What the smallest status takes in memory. Without it, a million empty ones would count as nothing.</summary>
@@ -50,7 +54,8 @@ internal sealed class ReplyCheck : Interceptor
     private static readonly ConcurrentDictionary<IMethod, IMethod> Checked = new();
 
     public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
-        TRequest request, ClientInterceptorContext<TRequest, TResponse> context, AsyncUnaryCallContinuation<TRequest, TResponse> continuation) =>
+        TRequest request, ClientInterceptorContext<TRequest, TResponse> context,
+        AsyncUnaryCallContinuation<TRequest, TResponse> continuation) =>
         continuation(request, With(request is StatusRequest { Uid: "" } ? context : SmallReplyHandler.Mark(context)));
 
     public override AsyncServerStreamingCall<TResponse> AsyncServerStreamingCall<TRequest, TResponse>(
@@ -59,12 +64,15 @@ internal sealed class ReplyCheck : Interceptor
         AsyncServerStreamingCallContinuation<TRequest, TResponse> continuation) =>
         continuation(request, With(context));
 
-    private static ClientInterceptorContext<TRequest, TResponse> With<TRequest, TResponse>(ClientInterceptorContext<TRequest, TResponse> context)
+    private static ClientInterceptorContext<TRequest, TResponse> With<TRequest, TResponse>(
+        ClientInterceptorContext<TRequest, TResponse> context)
         where TRequest : class
         where TResponse : class
     {
-        Method<TRequest, TResponse> method = (Method<TRequest, TResponse>)Checked.GetOrAdd(context.Method, _ => new Method<TRequest, TResponse>(
-            context.Method.Type, context.Method.ServiceName, context.Method.Name, context.Method.RequestMarshaller, Checking(context.Method.ResponseMarshaller)));
+        Method<TRequest, TResponse> method =
+            (Method<TRequest, TResponse>)Checked.GetOrAdd(context.Method, _ => new Method<TRequest, TResponse>(
+            context.Method.Type, context.Method.ServiceName, context.Method.Name, context.Method.RequestMarshaller,
+            Checking(context.Method.ResponseMarshaller)));
         return new(method, context.Host, context.Options);
     }
 

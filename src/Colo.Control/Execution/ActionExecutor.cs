@@ -100,7 +100,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return addsOnlyId && change is { Done: true, Current.RecordId.Length: 0 }
             ? ActionOutcome.Failure("the API server drops status.recordId: install the CustomResourceDefinition of this version")
             : change.Done
-            ? ActionOutcome.Success($"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
+            ? ActionOutcome.Success(
+                $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
             : ActionOutcome.Failure("the record has changed; retrying");
     }
 
@@ -125,7 +126,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return ActionOutcome.Success($"{action.Node} opened as primary of term {action.Term}{(reply.Created ? ", new" : "")}");
     }
 
-    private async Task<ActionOutcome> PrepareSecondaryAsync(VolumeAction.PrepareSecondary action, VolumeObservation seen, CancellationToken token)
+    private async Task<ActionOutcome> PrepareSecondaryAsync(
+        VolumeAction.PrepareSecondary action, VolumeObservation seen, CancellationToken token)
     {
         PrepareRequest request = NewPrepare(action.Term, Role.Secondary);
         request.Create = action.MustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
@@ -137,14 +139,16 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> StartSecondaryAsync(VolumeAction.StartSecondary action, CancellationToken token)
     {
         await Client(action.Node).StartAsync(
-            new StartRequest { Volume = Ref(action.Term), Resync = action.WithoutResync ? ResyncMode.None : ResyncMode.Unspecified }, Options(token));
+            new StartRequest { Volume = Ref(action.Term), Resync = action.WithoutResync ? ResyncMode.None : ResyncMode.Unspecified },
+            Options(token));
         return ActionOutcome.Success($"{action.Node} started as secondary");
     }
 
     private async Task<ActionOutcome> StartPrimaryAsync(VolumeAction.StartPrimary action, VolumeObservation seen, CancellationToken token)
     {
         Peer peer = await PeerAsync(action.SecondaryNode, seen, token);
-        await Client(action.Node).StartAsync(new StartRequest { Volume = Ref(action.Term), Peer = peer, Resync = ModeOf(action.IsFull) }, Options(token));
+        await Client(action.Node)
+            .StartAsync(new StartRequest { Volume = Ref(action.Term), Peer = peer, Resync = ModeOf(action.IsFull) }, Options(token));
         return ActionOutcome.Success($"{action.Node} replicates to {action.SecondaryNode}");
     }
 
@@ -175,7 +179,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> CheckpointAsync(VolumeAction.Checkpoint action, CancellationToken token)
     {
-        CheckpointReply reply = await Client(action.Node).CheckpointAsync(new CheckpointRequest { Volume = Ref(action.Term) }, Options(token));
+        CheckpointReply reply =
+            await Client(action.Node).CheckpointAsync(new CheckpointRequest { Volume = Ref(action.Term) }, Options(token));
         return ActionOutcome.Success(
             $"checkpoint {reply.Sequence} ({action.Reason}); writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
     }
@@ -265,7 +270,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             Settings = settings.Json,
 
             // Older agents ignore Settings and read these two. Do not add new fields here.
-            Buffer = new() { Medium = settings.Buffer.Medium, LimitBytes = settings.Buffer.SizeLimit.Bytes, OnFull = settings.Buffer.OnFull },
+            Buffer =
+                new() { Medium = settings.Buffer.Medium, LimitBytes = settings.Buffer.SizeLimit.Bytes, OnFull = settings.Buffer.OnFull },
             Resync = new() { MaxBytesPerSecond = settings.Resync.MaxBytesPerSecond },
         };
     }

@@ -20,8 +20,10 @@ internal static class RequestResults
             new(RequestVerb.Switchover, false, outcome.Message),
         (VolumeState.TakingOver, VolumeAction.CheckCandidate) when !outcome.Done && plan.Failover is not null =>
             new(RequestVerb.Failover, false, outcome.Message),
-        (VolumeState.Rebuilding, VolumeAction.DeleteReplica) => new(RequestVerb.Resync, outcome.Done, outcome.Done ? plan.Message : outcome.Message),
-        (VolumeState.Rebuilding, VolumeAction.StartPrimary or VolumeAction.AttachSecondary) when outcome.Done => new(RequestVerb.Resync, true, plan.Message),
+        (VolumeState.Rebuilding, VolumeAction.DeleteReplica) =>
+            new(RequestVerb.Resync, outcome.Done, outcome.Done ? plan.Message : outcome.Message),
+        (VolumeState.Rebuilding, VolumeAction.StartPrimary or VolumeAction.AttachSecondary) when outcome.Done =>
+            new(RequestVerb.Resync, true, plan.Message),
 
         // The copy is detached already. A secondary that has not noticed that yet refuses once or twice.
         (VolumeState.Rebuilding, _) when plan.Rebuild is { Step: RebuildStep.Fill } => null,
@@ -73,7 +75,8 @@ internal static class RequestResults
         }
 
         return !plan.IsInSync ? new(RequestVerb.Verify, false, $"{name} is {plan.Phase}: {plan.Message}")
-            : input.Replica(input.Record!.Primary) is not { VerifyBytesPerSecond: not null } ? new(RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify")
+            : input.Replica(input.Record!.Primary) is not { VerifyBytesPerSecond: not null } ? new(
+                RequestVerb.Verify, false, $"{input.Record.Primary} runs an older agent, which cannot verify")
             : input.Verify is not { State: VerifyState.Running } running ? null
             : running.Id == id ? new(RequestVerb.Verify, true, "it is running")
             : new(RequestVerb.Verify, false, $"another verify has been running since {running.Started:u} ({running.Percent:0} %)");

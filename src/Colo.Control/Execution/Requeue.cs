@@ -23,7 +23,8 @@ internal static class Requeue
             VolumeState.PrimarySuspect => plan.RecheckAfter,
             VolumeState.Protected => UntilCheckpoint(input),
             VolumeState.Syncing or VolumeState.Committing or VolumeState.LinkBroken or VolumeState.PrimaryWaiting
-                or VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.RecordLost or VolumeState.PrimaryLost or VolumeState.SecondaryLost or VolumeState.Deleting => Progress,
+                or VolumeState.Unrecorded or VolumeState.Unplaced or VolumeState.RecordLost or VolumeState.PrimaryLost
+                    or VolumeState.SecondaryLost or VolumeState.Deleting => Progress,
             VolumeState.SpecInvalid => Rest,
             _ => plan.RecheckAfter,
         };
@@ -31,7 +32,8 @@ internal static class Requeue
     private static TimeSpan UntilCheckpoint(VolumeInput input)
     {
         TimeSpan rest = input.Verify is { State: VerifyState.Running } ? VerifyProgress : Rest;
-        if (input.Spec.EffectiveCheckpointInterval is not { } interval || interval <= TimeSpan.Zero || input.Record is not { } record || input.Replica(record.Primary) is not { } primary)
+        if (input.Spec.EffectiveCheckpointInterval is not { } interval || interval <= TimeSpan.Zero || input.Record is not { } record
+            || input.Replica(record.Primary) is not { } primary)
         {
             return rest;
         }

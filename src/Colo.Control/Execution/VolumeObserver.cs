@@ -53,7 +53,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         (VolumeRecord? current, string? fault) = await ReadRecordAsync(token);
         if (current is not null)
         {
-            List<string> named = [.. new[] { current.Primary, current.Secondary }.Where(n => n.Length > 0).Except(nodes, StringComparer.Ordinal)];
+            List<string> named =
+                [.. new[] { current.Primary, current.Secondary }.Where(n => n.Length > 0).Except(nodes, StringComparer.Ordinal)];
             observed.AddRange(named.Count > 0 ? await LookAsync(named, poll, token) : []);
             Remember(current);
         }
@@ -71,7 +72,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             HighestRevision = Newest(observed);
         }
 
-        return new(current, fault, [.. observed.Select(s => ToReplica(s, pool))], observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
+        return new(
+            current, fault, [.. observed.Select(s => ToReplica(s, pool))], observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
     }
 
     /// <summary>How long the node has been unreachable, or its pool has failed its probe. Also refreshes the other nodes.</summary>
@@ -99,12 +101,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return new(agent.Node, since > TimeSpan.Zero ? since : TimeSpan.FromTicks(1), agent.LastSeen, agent.Status, null);
     }
 
-    private long Newest(IEnumerable<ObservedAgent> observed) => observed.Select(s => s.Volume?.RecordRevision ?? 0).Append(HighestRevision).Max();
+    private long Newest(IEnumerable<ObservedAgent> observed) =>
+        observed.Select(s => s.Volume?.RecordRevision ?? 0).Append(HighestRevision).Max();
 
     /// <summary>The record is missing, is older than one seen before, or has another ID than the replicas know.</summary>
     private bool IsInDoubt(VolumeRecord? current, IEnumerable<ObservedAgent> observed) =>
         current is null || current.Revision < HighestRevision
-        || observed.Any(s => s.Volume is { RecordId.Length: > 0 } volume && current.RecordId.Length > 0 && volume.RecordId != current.RecordId);
+        || observed.Any(
+            s => s.Volume is { RecordId.Length: > 0 } volume && current.RecordId.Length > 0 && volume.RecordId != current.RecordId);
 
     private Task<IReadOnlyList<ObservedAgent>> LookAsync(IReadOnlyCollection<string> nodes, bool poll, CancellationToken token) =>
         poll ? agents.AskAsync(uid, nodes, token) : agents.LookAsync(uid, nodes, token);

@@ -61,7 +61,8 @@ public sealed record ReconcileDecision(
 /// <param name="Worked">Actions ran, and all succeeded. Reconcile again at once.</param>
 /// <param name="RequeueAfter">Delay until the next reconcile, unless something changes earlier.</param>
 public sealed record VolumeOutcome(
-    VolumePlan? Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<ReconcileEvent> Events, IReadOnlyList<SettledRequest> Settled,
+    VolumePlan? Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<ReconcileEvent> Events,
+    IReadOnlyList<SettledRequest> Settled,
     bool Worked, TimeSpan RequeueAfter)
 {
     /// <summary>Nodes that confirmed in this reconcile that they no longer hold a replica.</summary>

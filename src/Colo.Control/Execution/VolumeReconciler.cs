@@ -228,7 +228,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private bool BacksOff(VolumePlan plan) => Remaining(plan) is not null;
 
     private TimeSpan? Remaining(VolumePlan plan) =>
-        backoff is { } last && last.Actions == Text(plan) && last.Wait - time.GetElapsedTime(last.Since) is var left && left > TimeSpan.Zero ? left : null;
+        backoff is { } last && last.Actions == Text(plan) && last.Wait - time.GetElapsedTime(last.Since) is var left && left > TimeSpan.Zero
+            ? left
+            : null;
 
     private static string Text(VolumePlan plan) => string.Join(';', plan.Actions);
 }

@@ -29,7 +29,8 @@ public static class VolumeStatusBuilder
                 : null,
             Resync = primary?.Resync is { } progress ? Resync(progress) : null,
             Verify = input.Verify,
-            Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null).SelectMany(s => Errors(s.Node, s.Volume!))],
+            Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
+                .SelectMany(s => Errors(s.Node, s.Volume!))],
             Conditions = VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
         };
@@ -89,7 +90,8 @@ public static class VolumeStatusBuilder
         return new ReplicaStatus
         {
             Node = view.Node,
-            Role = view.Role != Role.None ? view.Role : isPrimary ? Role.Primary : record?.Secondary == view.Node ? Role.Secondary : Role.None,
+            Role =
+                view.Role != Role.None ? view.Role : isPrimary ? Role.Primary : record?.Secondary == view.Node ? Role.Secondary : Role.None,
             State = view.Answers ? view.State.ToString() : "Unreachable",
             Online = view.Answers,
             InSync = isPrimary || (record?.Secondary == view.Node && record.SecondaryState == SecondaryState.InSync),

@@ -38,7 +38,10 @@ public static class CheckpointSchedule
             : null;
     }
 
-    /// <summary>The next checkpoint does not wait for the interval: there was none under this term, or the secondary has none. It has just begun to keep
-    /// checkpoints, or it lost its buffers or gave them up.</summary>
-    public static bool IsFirst(ObservedReplica primary, ObservedReplica? secondary) => primary.Checkpoints == 0 || secondary is { LacksCheckpoint: true };
+    /// <summary>
+    /// The next checkpoint does not wait for the interval: there was none under this term, or the secondary has none. It has just begun to
+    /// keep checkpoints, or it lost its buffers or gave them up.
+    /// </summary>
+    public static bool IsFirst(ObservedReplica primary, ObservedReplica? secondary) =>
+        primary.Checkpoints == 0 || secondary is { LacksCheckpoint: true };
 }

@@ -2,8 +2,8 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Finds the copy that a forced failover promotes. The record may no longer name it: a copy that is replaced by one on another node is kept until
-/// the new one is in sync.
+/// Finds the copy that a forced failover promotes. The record may no longer name it: a copy that is replaced by one on another node is kept
+/// until the new one is in sync.
 /// </summary>
 internal static class CompleteCopy
 {
@@ -17,7 +17,8 @@ internal static class CompleteCopy
             return newest;
         }
 
-        foreach (ObservedReplica other in input.Nodes.Where(n => n.Node != record.Primary && n.Node != record.Secondary && n.Content.Length > 0 && IsUsable(n)))
+        foreach (ObservedReplica other in input.Nodes.Where(
+            n => n.Node != record.Primary && n.Node != record.Secondary && n.Content.Length > 0 && IsUsable(n)))
         {
             newest = newest is null || other.FormerContents.Contains(newest.Content) ? other : newest;
         }
@@ -28,5 +29,6 @@ internal static class CompleteCopy
     private static bool IsUsable(ObservedReplica copy) =>
         copy is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted) };
 
-    private static bool IsHalfResynced(ObservedReplica copy) => copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
+    private static bool IsHalfResynced(ObservedReplica copy) =>
+        copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 }

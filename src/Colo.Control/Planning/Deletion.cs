@@ -34,7 +34,8 @@ internal static class Deletion
         DeletionProgress progress = new([.. input.Nodes.Select(n => new NodeDeletion(n.Node, StateOf(n, input.DeadNodeGrace)))]);
         List<VolumeAction> actions =
         [
-            .. input.Nodes.Where(n => n.Answers).Select(n => new VolumeAction.DeleteReplica(n.Node, Math.Max(input.Record?.Term ?? 1, n.Term), Record: null)),
+            .. input.Nodes.Where(n => n.Answers)
+                .Select(n => new VolumeAction.DeleteReplica(n.Node, Math.Max(input.Record?.Term ?? 1, n.Term), Record: null)),
         ];
         if (input.Record is not null && !progress.Waiting.Any())
         {

@@ -30,7 +30,8 @@ public static class FailoverPolicy
     /// <summary>The primary is dead or faulted; may the secondary take over without being asked?</summary>
     /// <param name="survivor">The recorded secondary.</param>
     /// <param name="complete">What a forced failover would promote, for the reason of a refusal.</param>
-    public static FailoverDecision Automatic(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null)
+    public static FailoverDecision Automatic(
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null)
     {
         FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete);
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
@@ -40,7 +41,8 @@ public static class FailoverPolicy
 
     /// <summary>Evaluates a user's request. The primary may still run: the new term fences it, so no acknowledged write is lost.</summary>
     public static FailoverDecision Requested(
-        ReplicatedVolumeSpec spec, string uid, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor, ObservedReplica? complete, FailoverRequest request)
+        ReplicatedVolumeSpec spec, string uid, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor,
+        ObservedReplica? complete, FailoverRequest request)
     {
         RecoveryPoint point = request.RecoveryPoint ?? DefaultPoint(spec, survivor);
         if (request.ForceUid is null)
@@ -69,7 +71,8 @@ public static class FailoverPolicy
         }
 
         bool isInSync = isRecorded && record.SecondaryState == SecondaryState.InSync;
-        string reason = isInSync ? $"the record calls {record.Secondary} in sync; if its disk holds older content anyway, the newer writes are lost"
+        string reason =
+            isInSync ? $"the record calls {record.Secondary} in sync; if its disk holds older content anyway, the newer writes are lost"
             : isRecorded ? $"{record.Secondary} is {record.SecondaryState} and misses writes that {record.Primary} acknowledged{UnreachableRisk(primary)}"
             : $"{successor!.Node} holds an older copy, and may miss writes that {record.Primary} acknowledged{UnreachableRisk(primary)}";
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
@@ -98,7 +101,8 @@ public static class FailoverPolicy
 
         if (record.SecondaryState != SecondaryState.InSync)
         {
-            return Refuse($"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{RecoveryAdvice(record, complete)}", point);
+            return Refuse(
+                $"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{RecoveryAdvice(record, complete)}", point);
         }
 
         if (!survivor.Answers)
@@ -117,7 +121,8 @@ public static class FailoverPolicy
         {
             ReplicaState.WaitingArbiter => new(FailoverVerdict.Wait, $"{survivor.Node} has not opened its replica yet", point),
             ReplicaState.Faulted => Refuse($"{survivor.Node}'s replica is faulted: {survivor.Error}", point),
-            _ when point == RecoveryPoint.LastCheckpoint && (survivor.State == ReplicaState.Prepared || isRestarted || survivor.LacksCheckpoint || survivor.Role != Role.Secondary) =>
+            _ when point == RecoveryPoint.LastCheckpoint && (survivor.State == ReplicaState.Prepared || isRestarted
+                || survivor.LacksCheckpoint || survivor.Role != Role.Secondary) =>
                 Refuse($"{survivor.Node} holds no checkpoint. A failover with `--recovery-point LatestWrite` makes it serve what its disk holds", point),
 
             // The record says InSync, so the resync has not begun, or its end is being recorded. The candidate itself knows which.

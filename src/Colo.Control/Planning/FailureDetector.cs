@@ -42,8 +42,11 @@ public static class FailureDetector
 
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node; null where there is none.</param>
-    /// <param name="mayHoldData">The record says that the primary holds data: a missing replica is a lost one, not one to be created.</param>
-    public static PrimaryVerdict Evaluate(ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
+    /// <param name="mayHoldData">
+    /// The record says that the primary holds data: a missing replica is a lost one, not one to be created.
+    /// </param>
+    public static PrimaryVerdict Evaluate(
+        ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
     {
         if (primary.Answers)
         {
@@ -65,7 +68,9 @@ public static class FailureDetector
         if (primary.SilentFor < needed)
         {
             return new(PrimaryHealth.Suspect, needed - primary.SilentFor,
-                stillConnected ? $"{silence}, but is still connected to {survivor!.Node}" : $"{silence}; it counts as lost after {needed.TotalSeconds:0.#} s");
+                stillConnected
+                    ? $"{silence}, but is still connected to {survivor!.Node}"
+                    : $"{silence}; it counts as lost after {needed.TotalSeconds:0.#} s");
         }
 
         return new(PrimaryHealth.Dead, default, survivor switch

@@ -38,10 +38,13 @@ public sealed record NodeFacts(string Name)
     public bool HasRoomFor(ReplicatedVolumeSpec spec) =>
         FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool && pool.FreeBytes >= NeededBytes(spec);
 
-    /// <summary>How much of the pool a copy may need. Each of the two nodes may become the secondary, and its buffer is in the pool if the volume asks for
-    /// that or there is no memory for it.</summary>
+    /// <summary>
+    /// How much of the pool a copy may need. Each of the two nodes may become the secondary, and its buffer is in the pool if the volume
+    /// asks for that or there is no memory for it.
+    /// </summary>
     public long NeededBytes(ReplicatedVolumeSpec spec) =>
-        spec.Size.Bytes + (spec.EffectiveCheckpointInterval is not null && !HasBufferMemory(spec) ? Math.Min(spec.Buffer.SizeLimit.Bytes, spec.Size.Bytes) : 0);
+        spec.Size.Bytes + (spec.EffectiveCheckpointInterval is not null
+            && !HasBufferMemory(spec) ? Math.Min(spec.Buffer.SizeLimit.Bytes, spec.Size.Bytes) : 0);
 
     /// <summary>Also true if an older agent does not report its memory.</summary>
     public bool HasBufferMemory(ReplicatedVolumeSpec spec) =>
@@ -52,7 +55,8 @@ public sealed record NodeFacts(string Name)
     {
         FreeVolumes = FreeVolumes - 1,
         Secondaries = Secondaries + 1,
-        FreeBufferMemoryBytes = FreeBufferMemoryBytes - (spec.EffectiveCheckpointInterval is not null && HasBufferMemory(spec) ? spec.Buffer.SizeLimit.Bytes : 0),
+        FreeBufferMemoryBytes = FreeBufferMemoryBytes - (spec.EffectiveCheckpointInterval is not null
+            && HasBufferMemory(spec) ? spec.Buffer.SizeLimit.Bytes : 0),
         Pools = Pools.ToDictionary(
             p => p.Key,
             p => p.Key == spec.StoragePool ? p.Value with { FreeBytes = p.Value.FreeBytes - NeededBytes(spec) } : p.Value,

@@ -69,7 +69,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
-    /// <summary>Not attached, or being filled: the generation of the complete content that it can give. Empty: unknown, or it has none.</summary>
+    /// <summary>
+    /// Not attached, or being filled: the generation of the complete content that it can give. Empty: unknown, or it has none.
+    /// </summary>
     public string Content { get; init; } = "";
 
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
@@ -88,7 +90,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long BufferLimitBytes { get; init; }
 
-    /// <summary>Primary: checkpoints completed under this term. Before the first, a secondary that was filled has no older state to show.</summary>
+    /// <summary>
+    /// Primary: checkpoints completed under this term. Before the first, a secondary that was filled has no older state to show.
+    /// </summary>
     public long Checkpoints { get; init; }
 
     /// <summary>Secondary: its buffer passed the high-water mark.</summary>
@@ -105,10 +109,14 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? Pool { get; init; }
 
-    /// <summary>For how long the agent has answered without this replica, by the observer's own clock. Zero: it has it, or does not answer.</summary>
+    /// <summary>
+    /// For how long the agent has answered without this replica, by the observer's own clock. Zero: it has it, or does not answer.
+    /// </summary>
     public TimeSpan MissingFor { get; init; }
 
-    /// <summary>For how long the pool that holds this volume has failed its probe, by the observer's own clock; null: it does not fail.</summary>
+    /// <summary>
+    /// For how long the pool that holds this volume has failed its probe, by the observer's own clock; null: it does not fail.
+    /// </summary>
     public TimeSpan? PoolFailingFor { get; init; }
 
     public string? PoolFault { get; init; }
@@ -131,7 +139,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         HighestTerm = status.HighestTerm,
         RecordId = status.RecordId,
         RecordRevision = status.RecordRevision,
-        RecordedSecondary = status.SecondaryState == SecondaryState.Unspecified ? null : Choice.Known(status.SecondaryState, SecondaryState.None),
+        RecordedSecondary = status.SecondaryState == SecondaryState.Unspecified
+            ? null
+            : Choice.Known(status.SecondaryState, SecondaryState.None),
         Connected = status.Connected,
         PeerNode = status.Peer?.Node is { Length: > 0 } peer ? peer : null,
         Suspended = status.Suspended,

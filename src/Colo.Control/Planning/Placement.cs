@@ -5,8 +5,10 @@ namespace Colo.Control;
 /// <summary>Chooses the nodes of a volume. The same facts and UID give the same answer.</summary>
 public static class Placement
 {
-    /// <summary>Nodes of one rack or zone fail together: of nodes that differ in <see cref="PlacementSpec.TopologyKey"/>, those of different
-    /// zones are preferred.</summary>
+    /// <summary>
+    /// Nodes of one rack or zone fail together: of nodes that differ in <see cref="PlacementSpec.TopologyKey"/>, those of different zones
+    /// are preferred.
+    /// </summary>
     public const string ZoneLabel = "topology.kubernetes.io/zone";
 
     /// <summary>Chooses by name only, for `coloctl local`.</summary>
@@ -57,7 +59,8 @@ public static class Placement
     /// <summary>Chooses a new node for the secondary of a running volume.</summary>
     /// <param name="leaving">The node that the copy leaves; null: there was none.</param>
     /// <exception cref="PlacementException">there is none; the message names each node and why it was refused.</exception>
-    public static string ChooseSecondary(string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
+    public static string ChooseSecondary(
+        string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
     {
         NodeFilter filter = new();
         NodeFacts serving = nodes.FirstOrDefault(n => n.Name == primary) ?? new NodeFacts(primary);
@@ -77,7 +80,8 @@ public static class Placement
             .ThenByDescending(n => n.Label(ZoneLabel) != primary.Label(ZoneLabel))
 
             // Elsewhere the agent would keep the buffer on disk, which is slower.
-            .ThenByDescending(n => spec.EffectiveCheckpointInterval is null || spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
+            .ThenByDescending(
+                n => spec.EffectiveCheckpointInterval is null || spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
             .ThenBy(n => n.Primaries + n.Secondaries)
             .ThenByDescending(n => n.Pools.GetValueOrDefault(spec.StoragePool)?.FreeBytes ?? 0)
             .ThenBy(n => StableHash(uid, n.Name))

@@ -20,7 +20,8 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
 
         if (input.Facts(record.Primary) is { Schedulable: false } or { Excluded: true })
         {
-            return new(record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
+            return new(
+                record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
         }
 
         // Only a change moves it: after a failover the primary stays where it is, or the guest would lose its disk twice.

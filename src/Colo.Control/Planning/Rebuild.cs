@@ -10,10 +10,15 @@ public enum RebuildStep
     /// <summary>The primary detaches the copy and records it as Stale.</summary>
     Detach,
 
-    /// <summary>Everything is copied. Until that is complete, the secondary keeps what it held before, as far as its buffer has room.</summary>
+    /// <summary>
+    /// Everything is copied. Until that is complete, the secondary keeps what it held before, as far as its buffer has room.
+    /// </summary>
     Fill,
 
-    /// <summary>The copy is damaged, or may have writes that the primary lacks. Its agent sets it aside; what follows is the filling of any new secondary.</summary>
+    /// <summary>
+    /// The copy is damaged, or may have writes that the primary lacks. Its agent sets it aside; what follows is the filling of any new
+    /// secondary.
+    /// </summary>
     SetAside,
 }
 
@@ -47,7 +52,8 @@ internal static class Rebuild
             : secondary.State == ReplicaState.Faulted
             ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is created")
             : !Descends(primary, secondary)
-            ? new(RebuildStep.SetAside, $"{node}'s copy has content that {primary.Node} does not know. It is set aside, and a new one is created")
+            ? new(RebuildStep.SetAside,
+                $"{node}'s copy has content that {primary.Node} does not know. It is set aside, and a new one is created")
             : new(RebuildStep.Fill, $"everything is copied to {node} again. Until that ends, only {primary.Node} has a complete copy");
     }
 
@@ -58,7 +64,8 @@ internal static class Rebuild
         return latest is null || primary.Content.Length == 0 || latest == primary.Content || primary.FormerContents.Contains(latest);
     }
 
-    public static VolumeAction[] Actions(RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) => progress.Step switch
+    public static VolumeAction[] Actions(
+        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) => progress.Step switch
     {
         RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
         RebuildStep.SetAside => [new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)],

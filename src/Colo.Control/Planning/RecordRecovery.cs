@@ -3,8 +3,9 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Rebuilds a record that is gone, or that was restored from a backup, from what the replicas report. A record is created anew only for a volume
-/// that never had a replica. The rebuilt record continues above the highest revision that was seen, so that every replica accepts it.
+/// Rebuilds a record that is gone, or that was restored from a backup, from what the replicas report. A record is created anew only for a
+/// volume that never had a replica. The rebuilt record continues above the highest revision that was seen, so that every replica accepts
+/// it.
 /// </summary>
 internal static class RecordRecovery
 {
@@ -15,7 +16,9 @@ internal static class RecordRecovery
         if (input.Record is not { } record)
         {
             // A node gets its finalizer after the first record was written and before it is asked for a replica.
-            return replicas.Length > 0 || input.Holders.Count > 0 || input.NewestRecord is not null ? "the record of the volume is gone" : null;
+            return replicas.Length > 0 || input.Holders.Count > 0 || input.NewestRecord is not null
+                ? "the record of the volume is gone"
+                : null;
         }
 
         long newest = NewestRevision(input);
@@ -29,15 +32,18 @@ internal static class RecordRecovery
     public static VolumePlan Plan(VolumeInput input, string reason)
     {
         ObservedReplica[] replicas = Replicas(input);
-        long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0).Append(input.NewestRecord?.Term ?? 0).Max();
+        long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0)
+            .Append(input.NewestRecord?.Term ?? 0).Max();
         ObservedReplica[] primaries = [.. replicas.Where(r => r.IsPrimaryOf(term) && r.State != ReplicaState.Fenced)];
         ObservedReplica? secondary = primaries is [var serving] ? InSyncSecondaryOf(serving, replicas) : null;
         string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node)];
-        if (IsForced(input) && (primaries is [var only] ? only : Newest(replicas.Where(r => r.State != ReplicaState.Faulted))) is { } chosen)
+        if (IsForced(input)
+            && (primaries is [var only] ? only : Newest(replicas.Where(r => r.State != ReplicaState.Faulted))) is { } chosen)
         {
             // A person accepts the loss of what the silent nodes hold. The term is above all that were seen, so that no agent refuses it.
             string former = FormerSecondary(input, chosen, replicas);
-            VolumePlan rebuild = Write(input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason);
+            VolumePlan rebuild = Write(
+                input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason);
             RecoveryPoint point = Takeover.PointFor(chosen, RecoveryPoint.LatestWrite);
             VolumeAction serve = chosen.Role == Role.Secondary
                 ? new VolumeAction.Promote(chosen.Node, term + 1, point)
@@ -51,7 +57,8 @@ internal static class RecordRecovery
         }
 
         // Only the secondary of a record can have become primary since. If it is attached and in sync, no silent node has newer data.
-        if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone)) && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
+        if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone))
+            && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
             return Wait(input, $"{reason}; waiting for {string.Join(", ", silent)}, which may hold the newest copy");
         }
@@ -64,18 +71,22 @@ internal static class RecordRecovery
         }
 
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
-        SecondaryState state = secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
+        SecondaryState state =
+            secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state), reason);
     }
 
-    /// <summary>It serves, and the newest record that anyone has seen says that no other copy was in sync. So no other node can have been promoted.</summary>
+    /// <summary>
+    /// It serves, and the newest record that anyone has seen says that no other copy was in sync. So no other node can have been promoted.
+    /// </summary>
     private static bool HasNewestCopy(VolumeInput input, ObservedReplica primary) =>
         primary is { Serves: true, RecordedSecondary: SecondaryState.Stale or SecondaryState.Syncing or SecondaryState.None }
         && primary.RecordRevision >= NewestRevision(input);
 
     /// <summary>
-    /// Only its primary can have changed it since, and only a secondary in sync can have been promoted. Neither has. A primary without a secondary has
-    /// nothing to record, so a silent one is not waited for. Otherwise a node that the old record names as primary could start and serve meanwhile.
+    /// Only its primary can have changed it since, and only a secondary in sync can have been promoted. Neither has. A primary without a
+    /// secondary has nothing to record, so a silent one is not waited for. Otherwise a node that the old record names as primary could
+    /// start and serve meanwhile.
     /// </summary>
     private static bool IsNewest(VolumeInput input, VolumeRecord known) =>
         known.Revision >= NewestRevision(input) && known.RecordId.Length > 0 && known.SecondaryState switch
@@ -89,15 +100,19 @@ internal static class RecordRecovery
 
     private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state) =>
         new(
-            input.Uid, term, primary.Node, other, state, recordId: primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "", initialized: true);
+            input.Uid, term, primary.Node, other, state,
+            recordId: primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "", initialized: true);
 
     /// <summary>It does not answer, its pool may not be mounted, or its replica cannot be read.</summary>
     private static bool MayHoldUnseenData(VolumeInput input, ObservedReplica node) =>
-        !node.Answers || node is { State: ReplicaState.Faulted, Term: 0 } || (node.State == ReplicaState.Absent && input.Holders.Contains(node.Node));
+        !node.Answers || node is { State: ReplicaState.Faulted, Term: 0 }
+            || (node.State == ReplicaState.Absent && input.Holders.Contains(node.Node));
 
-    private static ObservedReplica[] Replicas(VolumeInput input) => [.. input.Nodes.Where(n => n.Answers && n.State != ReplicaState.Absent)];
+    private static ObservedReplica[] Replicas(VolumeInput input) =>
+        [.. input.Nodes.Where(n => n.Answers && n.State != ReplicaState.Absent)];
 
-    private static long NewestRevision(VolumeInput input) => input.Nodes.Select(n => n.RecordRevision).Append(input.HighestRevision).Append(input.Record?.Revision ?? 0).Max();
+    private static long NewestRevision(VolumeInput input) =>
+        input.Nodes.Select(n => n.RecordRevision).Append(input.HighestRevision).Append(input.Record?.Revision ?? 0).Max();
 
     private static ObservedReplica? Newest(IEnumerable<ObservedReplica> replicas) =>
         replicas.OrderByDescending(r => Math.Max(r.Term, r.HighestTerm)).ThenByDescending(r => r.RecordRevision).FirstOrDefault();
@@ -122,7 +137,9 @@ internal static class RecordRecovery
     private static VolumePlan Write(VolumeInput input, VolumeRecord rebuilt, string reason)
     {
         VolumeRecord next = rebuilt with { Revision = NewestRevision(input) + 1 };
-        VolumeAction write = input.Record is { } record ? new VolumeAction.ReplaceRecord(record, next, reason) : new VolumeAction.CreateRecord(next);
+        VolumeAction write = input.Record is { } record
+            ? new VolumeAction.ReplaceRecord(record, next, reason)
+            : new VolumeAction.CreateRecord(next);
         return Wait(input, $"{reason}; it is rebuilt: primary {next.Primary}, secondary {next.Secondary} ({next.SecondaryState})") with { Actions = [write] };
     }
 

@@ -58,7 +58,8 @@ public static class Replacement
     public static VolumeAction Step(VolumeRecord record, ObservedReplica primary, string target, string reason) =>
         IsAttached(primary)
             ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
-            : new VolumeAction.ReplaceRecord(record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
+            : new VolumeAction.ReplaceRecord(
+                record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
 
     /// <summary>The primary replicates to a node that the record no longer names; it would refuse another one beside it.</summary>
     public static bool IsMisattached(VolumeRecord record, ObservedReplica primary) =>

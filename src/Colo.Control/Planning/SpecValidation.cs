@@ -2,12 +2,15 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What in a spec cannot be done. An API server may have accepted it: an old one evaluates no rules, and a rule may be younger than
-/// the volume.</summary>
+/// <summary>
+/// What in a spec cannot be done. An API server may have accepted it: an old one evaluates no rules, and a rule may be younger than the
+/// volume.
+/// </summary>
 public static class SpecValidation
 {
     /// <summary>Every broken rule in one sentence; null: none.</summary>
-    public static string? OfNew(ReplicatedVolumeSpec spec) => Join(VolumeRules.All.Where(r => !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
+    public static string? OfNew(ReplicatedVolumeSpec spec) =>
+        Join(VolumeRules.All.Where(r => !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
 
     /// <summary>The same for a volume that exists, without what only has no effect (<see cref="WithoutEffect"/>).</summary>
     public static string? OfExisting(ReplicatedVolumeSpec spec) =>

@@ -51,7 +51,8 @@ public static class Switchover
             return NotReady($"{(primary.Answers ? secondary : primary).Node} does not answer");
         }
 
-        if (!secondary.IsSecondaryOf(record.Term) || secondary.State is not (ReplicaState.Running or ReplicaState.Prepared or ReplicaState.Done))
+        if (!secondary.IsSecondaryOf(record.Term)
+            || secondary.State is not (ReplicaState.Running or ReplicaState.Prepared or ReplicaState.Done))
         {
             return NotReady($"{target}'s replica is {secondary.State}, not Running");
         }

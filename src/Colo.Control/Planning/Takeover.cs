@@ -3,12 +3,14 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// The steps of every change of primary: ask the candidate, change the record, let the candidate serve. If the candidate dies after the record has
-/// changed and before it has acknowledged a write, the other copy takes over again in the same way.
+/// The steps of every change of primary: ask the candidate, change the record, let the candidate serve. If the candidate dies after the
+/// record has changed and before it has acknowledged a write, the other copy takes over again in the same way.
 /// </summary>
 internal static class Takeover
 {
-    /// <param name="candidate">As its agent reports it. It is the recorded secondary, unless a person forced an older copy into service.</param>
+    /// <param name="candidate">
+    /// As its agent reports it. It is the recorded secondary, unless a person forced an older copy into service.
+    /// </param>
     /// <param name="asked">The requested recovery point.</param>
     /// <param name="isDrained">The primary has stopped serving in order: both copies are equal, and it can be attached at once.</param>
     /// <param name="isForced">A person accepts the loss of writes that the candidate misses.</param>
@@ -16,7 +18,8 @@ internal static class Takeover
         VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked, string reason, bool isDrained = false, bool isForced = false)
     {
         long term = record.Term + 1;
-        VolumeAction swap = new VolumeAction.ReplaceRecord(record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced), reason);
+        VolumeAction swap = new VolumeAction.ReplaceRecord(
+            record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced), reason);
         if (candidate.Role != Role.Secondary)
         {
             // A former primary, or one that was released for a switchover: its disk holds everything that it acknowledged.
@@ -29,7 +32,9 @@ internal static class Takeover
         }
 
         // The record says InSync, so the latest write is complete. If a resync runs all the same, the candidate refuses.
-        RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary ? asked : PointFor(candidate, asked);
+        RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary
+            ? asked
+            : PointFor(candidate, asked);
         return
         [
             .. Checked(candidate, term, point, isForced),
@@ -47,15 +52,20 @@ internal static class Takeover
 
     /// <summary>An agent promotes only a started replica. A secondary that restarted without its primary is only prepared.</summary>
     public static VolumeAction[] Started(ObservedReplica candidate) =>
-        candidate.State == ReplicaState.Prepared ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, WithoutResync: true)] : [];
+        candidate.State == ReplicaState.Prepared
+            ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, WithoutResync: true)]
+            : [];
 
-    /// <summary>During a resync the newest data on the disk is incomplete. What the copy held before is complete, and is its last checkpoint.</summary>
+    /// <summary>
+    /// During a resync the newest data on the disk is incomplete. What the copy held before is complete, and is its last checkpoint.
+    /// </summary>
     public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>
         candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
 
     /// <summary>
-    /// The former primary holds every acknowledged write, and perhaps some that were not acknowledged. So its copy stays InSync, also if a person
-    /// forced an older copy into service: until that one acknowledges a write, nothing is lost by going back. Two exceptions are recorded as Stale.
+    /// The former primary holds every acknowledged write, and perhaps some that were not acknowledged. So its copy stays InSync, also if a
+    /// person forced an older copy into service: until that one acknowledges a write, nothing is lost by going back. Two exceptions are
+    /// recorded as Stale.
     /// </summary>
     private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked)
     {
@@ -63,7 +73,8 @@ internal static class Takeover
         bool isOtherMoment = asked == RecoveryPoint.LastCheckpoint;
 
         // The primary that is replaced never served under its term, or the candidate would be its secondary. It may be an older copy that was forced.
-        bool neverServed = record.SecondaryState == SecondaryState.InSync && !(candidate.Node == record.Secondary && candidate.IsSecondaryOf(record.Term));
+        bool neverServed =
+            record.SecondaryState == SecondaryState.InSync && !(candidate.Node == record.Secondary && candidate.IsSecondaryOf(record.Term));
         return isOtherMoment || neverServed ? SecondaryState.Stale : SecondaryState.InSync;
     }
 }

@@ -3,8 +3,8 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Says when both copies of a volume are to be compared: on request, and once in each interval. Each volume has its own moment within the interval, so
-/// that the volumes of a node do not begin together.
+/// Says when both copies of a volume are to be compared: on request, and once in each interval. Each volume has its own moment within the
+/// interval, so that the volumes of a node do not begin together.
 /// </summary>
 public static class VerifySchedule
 {
@@ -32,7 +32,8 @@ public static class VerifySchedule
     private static bool IsDue(VolumeInput input)
     {
         TimeSpan interval = input.Spec.Verify.Interval;
-        if (interval <= TimeSpan.Zero || LatestMoment(input.Uid, interval, input.Now) <= (input.Verify?.LastCompleted ?? input.ObservedSince))
+        if (interval <= TimeSpan.Zero
+            || LatestMoment(input.Uid, interval, input.Now) <= (input.Verify?.LastCompleted ?? input.ObservedSince))
         {
             return false;
         }

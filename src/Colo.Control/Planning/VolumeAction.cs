@@ -31,7 +31,9 @@ public abstract record VolumeAction
     /// <param name="IsFull">Copy all blocks, not only the changed ones.</param>
     public sealed record StartPrimary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
-    /// <summary>The primary connects to a started secondary and brings it in sync. Unless everything is to be copied, the primary decides how much.</summary>
+    /// <summary>
+    /// The primary connects to a started secondary and brings it in sync. Unless everything is to be copied, the primary decides how much.
+    /// </summary>
     /// <param name="IsFull">As for <see cref="StartPrimary"/>.</param>
     public sealed record AttachSecondary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
@@ -50,19 +52,25 @@ public abstract record VolumeAction
 
     /// <summary>Asks the candidate whether it could serve as primary now. If it refuses, the record stays as it is.</summary>
     /// <param name="Term">The one that it would serve under.</param>
-    /// <param name="AcceptDataLoss">A person forces the failover. The candidate stores that, so it is known after a crash of the operator. When the
-    /// former primary returns, its copy is overwritten without another request.</param>
+    /// <param name="AcceptDataLoss">
+    /// A person forces the failover. The candidate stores that, so it is known after a crash of the operator. When the former primary
+    /// returns, its copy is overwritten without another request.
+    /// </param>
     public sealed record CheckCandidate(string Node, long Term, RecoveryPoint RecoveryPoint, bool AcceptDataLoss = false) : VolumeAction;
 
     /// <summary>The record already names this node and term.</summary>
-    /// <param name="WaitForSecondary">The former primary answers and holds the same data: guest I/O waits until it is attached, so that no write is
-    /// on one node only. Otherwise its copy is recorded as Stale, and the new primary serves at once.</param>
+    /// <param name="WaitForSecondary">
+    /// The former primary answers and holds the same data: guest I/O waits until it is attached, so that no write is on one node only.
+    /// Otherwise its copy is recorded as Stale, and the new primary serves at once.
+    /// </param>
     public sealed record Promote(string Node, long Term, RecoveryPoint RecoveryPoint, bool WaitForSecondary = false) : VolumeAction;
 
     /// <summary>Stops serving: no write is acknowledged from here on, and every one that was is on both replicas.</summary>
     public sealed record HoldWrites(string Node, long Term) : VolumeAction;
 
-    /// <param name="Record">The decision is based on it. The replica refuses if it has seen a newer one. Null: the volume itself is being deleted.</param>
+    /// <param name="Record">
+    /// The decision is based on it. The replica refuses if it has seen a newer one. Null: the volume itself is being deleted.
+    /// </param>
     public sealed record DeleteReplica(string Node, long Term, VolumeRecord? Record) : VolumeAction;
 
     public sealed record DeleteRecord : VolumeAction;

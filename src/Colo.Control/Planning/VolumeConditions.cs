@@ -38,13 +38,15 @@ public static class VolumeConditions
         bool degraded = plan.Phase is VolumePhase.Degraded or VolumePhase.Faulted;
         bool resyncing = plan.State == VolumeState.Syncing;
         bool failingOver = plan.Phase == VolumePhase.FailingOver;
-        ObservedReplica? full = input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
+        ObservedReplica? full =
+            input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
         string reason = plan.State.ToString();
         UnappliedSpec? unapplied = plan.Unapplied;
         return
         [
             ready ? Condition(ConditionType.Ready, true, "PrimaryServes", $"{primary!.Node} serves the guest")
-                : serves ? Condition(ConditionType.Ready, false, "WritesHeld", $"{primary!.Node} holds the guest's writes: {primary.SuspendedReason}")
+                : serves ? Condition(
+                    ConditionType.Ready, false, "WritesHeld", $"{primary!.Node} holds the guest's writes: {primary.SuspendedReason}")
                 : Condition(ConditionType.Ready, false, reason, plan.Message),
             Condition(ConditionType.Protected, protectedNow, protectedNow ? "InSync" : reason, plan.Message),
             Condition(ConditionType.Degraded, degraded, degraded ? reason : "AsExpected", degraded ? plan.Message : ""),

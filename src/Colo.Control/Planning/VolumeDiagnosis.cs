@@ -41,7 +41,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request)
             : null;
         PrimaryVerdict verdict = FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
-        VolumeState? urgent = DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
+        VolumeState? urgent =
+            DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
         VolumeDiagnosis found = new(urgent ?? DiagnoseSecondary(input.Spec, record, primary, secondary), primary, secondary, verdict)
         {
             PlannedSwitchover = move,
@@ -104,7 +105,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         return primary.IsPrimaryOf(record.Term) && primary.Serves ? null : VolumeState.PrimaryUnprepared;
     }
 
-    private static VolumeState DiagnoseSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
+    private static VolumeState DiagnoseSecondary(
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (secondary is not { Answers: true } || secondary.PoolFailingFor is not null)
         {
@@ -112,7 +114,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         }
 
         // Reopen a faulted replica, because the fault may be transient.
-        if (!secondary.IsSecondaryOf(record.Term) || secondary.State is ReplicaState.Faulted or ReplicaState.Absent or ReplicaState.Fenced or ReplicaState.Done)
+        if (!secondary.IsSecondaryOf(record.Term) || secondary.State is ReplicaState.Faulted or ReplicaState.Absent or ReplicaState.Fenced
+            or ReplicaState.Done)
         {
             return VolumeState.SecondaryUnprepared;
         }
@@ -191,7 +194,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             Underlying = State,
             Unapplied = SpecValidation.WithoutEffect(input.Spec, input.DiskSize, input.Nodes) is { } ignored ? ignored
                 : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
-                : input.PrimaryNodeBefore is { } before && before != wanted && wanted.Length > 0 && wanted != record.Primary && wanted != record.Secondary
+                : input.PrimaryNodeBefore is { } before && before != wanted && wanted.Length > 0 && wanted != record.Primary
+                    && wanted != record.Secondary
                     ? new(UnappliedSpec.NotAReplica, $"placement.primaryNode: {wanted} holds no copy to switch over to")
                 : null,
         };

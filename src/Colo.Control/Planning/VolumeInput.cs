@@ -16,7 +16,9 @@ public sealed record VolumeInput(
     /// <summary>Nodes that have a finalizer on the volume. They get a delete call even if they report no replica.</summary>
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
-    /// <summary>The highest revision of the record that was ever seen, by this process or in a report of an agent that is silent now.</summary>
+    /// <summary>
+    /// The highest revision of the record that was ever seen, by this process or in a report of an agent that is silent now.
+    /// </summary>
     public long HighestRevision { get; init; }
 
     /// <summary>The newest record that this process has read or written.</summary>
@@ -40,7 +42,8 @@ public sealed record VolumeInput(
     public DateTimeOffset ObservedSince { get; init; }
 
     /// <summary>Null: there is no disk yet, or no agent that has it has answered.</summary>
-    public ByteQuantity? DiskSize => Nodes.FirstOrDefault(n => n.SizeBytes > 0) is { } made ? new ByteQuantity(made.SizeBytes) : DiskSizeBefore;
+    public ByteQuantity? DiskSize =>
+        Nodes.FirstOrDefault(n => n.SizeBytes > 0) is { } made ? new ByteQuantity(made.SizeBytes) : DiskSizeBefore;
 
     /// <summary>The spec with the size that the disk has, if there is one.</summary>
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;

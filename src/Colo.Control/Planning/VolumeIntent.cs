@@ -39,4 +39,5 @@ public sealed record VolumeIntent
 /// <param name="RecoveryPoint">Null: the spec's.</param>
 /// <param name="ForceUid">The volume's UID, spelled out: promotes a copy that is known to miss writes.</param>
 /// <param name="AcceptDataLoss">The second half of a forced failover.</param>
-public sealed record FailoverRequest(long OfTerm, RecoveryPoint? RecoveryPoint = null, string? ForceUid = null, bool AcceptDataLoss = false);
+public sealed record FailoverRequest(
+    long OfTerm, RecoveryPoint? RecoveryPoint = null, string? ForceUid = null, bool AcceptDataLoss = false);

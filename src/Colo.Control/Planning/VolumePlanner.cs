@@ -30,14 +30,17 @@ public static class VolumePlanner
         }
 
         VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record);
-        (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) = (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
+        (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) =
+            (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
         VolumePlan plan = state switch
         {
             VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
-            VolumeState.PrimarySuspect => Wait(state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
-            VolumeState.Promoting when primary.State == ReplicaState.Prepared && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
+            VolumeState.PrimarySuspect => Wait(
+                state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
+            VolumeState.Promoting when primary.State == ReplicaState.Prepared
+                && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
                 Wait(state, $"{primary.Node} no longer holds its last checkpoint; with spec.failover.recoveryPoint LatestWrite its disk is taken as it is", IdleRecheck),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, PromotionPoint(input, primary))]),
@@ -46,18 +49,23 @@ public static class VolumePlanner
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the second copy moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
-            VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
+            VolumeState.Rebuilding =>
+                Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it does not count as in sync any more",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
-            VolumeState.SecondaryLost => Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
+            VolumeState.SecondaryLost =>
+                Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
             VolumeState.SecondaryUnprepared => PrepareSecondary(record, primary, secondary!),
-            VolumeState.SecondaryStopped => Act(state, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
+            VolumeState.SecondaryStopped =>
+                Act(state, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
             VolumeState.Committing when primary.State == ReplicaState.FailoverFailed => Wait(state,
                 $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It tries again until the disk takes the writes", IdleRecheck),
             VolumeState.Committing => Wait(state, $"{primary.Node} commits its buffer; it serves meanwhile", IdleRecheck),
-            VolumeState.Unattached => Act(state, $"{primary.Node} has not attached {secondary!.Node} yet{Refusal(primary)}", Connect(record, primary, startSecondary: false)),
-            VolumeState.Syncing => Wait(state, $"{secondary!.Node} is being resynced{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
+            VolumeState.Unattached => Act(state, $"{primary.Node} has not attached {secondary!.Node} yet{Refusal(primary)}",
+                Connect(record, primary, startSecondary: false)),
+            VolumeState.Syncing =>
+                Wait(state, $"{secondary!.Node} is being resynced{Percent(primary)}{Older(secondary)}{Obstacle(primary)}", IdleRecheck),
             VolumeState.LinkBroken => Wait(state, $"{primary.Node} has lost its connection to {secondary!.Node}", BusyRecheck),
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
@@ -113,7 +121,8 @@ public static class VolumePlanner
 
             // Syncing, not InSync: nobody has compared the two replicas yet, and Syncing is never promoted.
             return Act(VolumeState.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
-                new VolumeAction.CreateRecord(new VolumeRecord(input.Uid, 1, primary, secondary, SecondaryState.Syncing))) with { Phase = VolumePhase.Pending };
+                new VolumeAction.CreateRecord(
+                    new VolumeRecord(input.Uid, 1, primary, secondary, SecondaryState.Syncing))) with { Phase = VolumePhase.Pending };
         }
         catch (PlacementException e)
         {
@@ -125,7 +134,8 @@ public static class VolumePlanner
         Wait(state, message, IdleRecheck) with { Phase = VolumePhase.Pending, Unapplied = new(reason, message) };
 
     private static VolumePlan SwitchOver(
-        VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, SwitchoverProgress progress, PlannedSwitchover move) => progress.Step switch
+        VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, SwitchoverProgress progress, PlannedSwitchover move) =>
+            progress.Step switch
     {
         SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
             new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
@@ -139,7 +149,9 @@ public static class VolumePlanner
         _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
     };
 
-    /// <summary>If the candidate refuses, the primary is asked again: what it lacked may be there by now, a pool that was mounted late for example.</summary>
+    /// <summary>
+    /// If the candidate refuses, the primary is asked again: what it lacked may be there by now, a pool that was mounted late for example.
+    /// </summary>
     private static VolumePlan TakeOver(VolumeInput input, ObservedReplica? secondary, VolumeDiagnosis diagnosis)
     {
         VolumeRecord record = input.Record!;
@@ -148,22 +160,28 @@ public static class VolumePlanner
         ObservedReplica successor = (byRequest ? asked!.Successor : null) ?? secondary!;
         RecoveryPoint point = byRequest ? asked!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
         string reason = byRequest ? $"failover requested; {asked!.Reason}" : $"{diagnosis.Verdict.Reason}; {successor.Node} is in sync";
-        return Act(VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
+        return Act(
+            VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
             IfRefused = OpenAgain(input, diagnosis),
         };
     }
 
-    /// <summary>If no copy may take over, the primary's replica is opened again once its pool is healthy: the fault may be over, or the pool mounted.
-    /// It is never created empty. One that is open and holds its writes waits for its secondary, and needs no call.</summary>
+    /// <summary>
+    /// If no copy may take over, the primary's replica is opened again once its pool is healthy: the fault may be over, or the pool
+    /// mounted. It is never created empty. One that is open and holds its writes waits for its secondary, and needs no call.
+    /// </summary>
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
         string reason = $"{diagnosis.Verdict.Reason}; no failover: {FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason}";
-        return OpenAgain(input, diagnosis) is { } open ? Act(VolumeState.PrimaryLost, reason, open) : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
+        return OpenAgain(input, diagnosis) is { } open
+            ? Act(VolumeState.PrimaryLost, reason, open)
+            : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
     /// <summary>The secondary still answers writes, but its disk does not take them. Only a flush would say so.</summary>
-    private static bool IsFailingInSync(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
+    private static bool IsFailingInSync(
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
         record.SecondaryState == SecondaryState.InSync && primary is { Connected: true, Serves: true } && primary.IsPrimaryOf(record.Term)
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
@@ -209,7 +227,8 @@ public static class VolumePlanner
         return startSecondary ? [new VolumeAction.StartSecondary(record.Secondary, record.Term), join] : [join];
     }
 
-    private static VolumePlan Protect(VolumeState state, VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary)
+    private static VolumePlan Protect(
+        VolumeState state, VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary)
     {
         string? due = CheckpointSchedule.Due(input.Spec, input.Intent.Checkpoint, primary, secondary);
         string message = state == VolumeState.Protected ? $"{secondary.Node} is in sync"
@@ -224,7 +243,9 @@ public static class VolumePlanner
             .. VerifySchedule.Due(input, record, primary) is { } verify ? [verify] : Array.Empty<VolumeAction>(),
             .. Replacement.Leftovers(input, record),
         ];
-        return actions.Length > 0 ? Act(state, message, actions) : Wait(state, message, state == VolumeState.Protected ? IdleRecheck : BusyRecheck);
+        return actions.Length > 0
+            ? Act(state, message, actions)
+            : Wait(state, message, state == VolumeState.Protected ? IdleRecheck : BusyRecheck);
     }
 
     /// <summary>A switchover never goes back to a checkpoint; a failover goes where it was asked to go.</summary>
@@ -237,7 +258,8 @@ public static class VolumePlanner
 
     /// <summary>The target, if it is still known after the record changed. A switchover caused by a cordon is not stored.</summary>
     private static string? SwitchoverTarget(VolumeInput input) =>
-        input.Intent.SwitchOverTo ?? (input.PrimaryNodeBefore is { } before && before != input.Spec.Placement.PrimaryNode ? input.Spec.Placement.PrimaryNode : null);
+        input.Intent.SwitchOverTo ?? (input.PrimaryNodeBefore is { } before
+            && before != input.Spec.Placement.PrimaryNode ? input.Spec.Placement.PrimaryNode : null);
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch
     {
@@ -249,7 +271,8 @@ public static class VolumePlanner
 
     private static string Percent(ObservedReplica primary) => primary.ResyncRatio is { } ratio ? $" ({ratio * 100:0} %)" : "";
 
-    private static string Refusal(ObservedReplica primary) => primary.AttachFailure.Length > 0 ? $"; last error: {primary.AttachFailure}" : "";
+    private static string Refusal(ObservedReplica primary) =>
+        primary.AttachFailure.Length > 0 ? $"; last error: {primary.AttachFailure}" : "";
 
     private static string Obstacle(ObservedReplica primary) => primary.ResyncObstacle.Length > 0 ? $". {primary.ResyncObstacle}" : "";
 

@@ -9,8 +9,10 @@ namespace Colo.Operator.Agents;
 /// <param name="IsStopping">The agent is shutting down gracefully.</param>
 public sealed record AgentLease(string Node, string GrpcAddress, string Version, string Renewal, bool IsStopping = false)
 {
-    /// <summary>Stands before the node's name. An admission policy lets an agent write only the Lease with the name of its own node, so that name says
-    /// whose Lease it is, and the holder in it must agree. Otherwise an agent could hide the death of another node.</summary>
+    /// <summary>
+    /// Stands before the node's name. An admission policy lets an agent write only the Lease with the name of its own node, so that name
+    /// says whose Lease it is, and the holder in it must agree. Otherwise an agent could hide the death of another node.
+    /// </summary>
     public const string NamePrefix = "colo-agent-";
 
     public const string Label = "app.kubernetes.io/component=agent";
@@ -26,6 +28,7 @@ public sealed record AgentLease(string Node, string GrpcAddress, string Version,
         string version = metadata.Annotations?.TryGetValue(VersionAnnotation, out string? says) == true ? says : "";
         return string.IsNullOrEmpty(node) || string.IsNullOrEmpty(address) || metadata.Name != NamePrefix + node
             ? null
-            : new(node, address, version, $"{spec!.RenewTime?.Ticks}/{spec.LeaseTransitions}", metadata.Annotations!.ContainsKey(StoppingAnnotation));
+            : new(node, address, version, $"{spec!.RenewTime?.Ticks}/{spec.LeaseTransitions}",
+                metadata.Annotations!.ContainsKey(StoppingAnnotation));
     }
 }

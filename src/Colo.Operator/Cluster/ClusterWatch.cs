@@ -28,14 +28,16 @@ public sealed class ClusterWatch : IDisposable
     private readonly TimeProvider time;
     private readonly TaskCompletionSource heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public ClusterWatch(IKubernetes api, AgentWatcher watcher, WorkQueue queue, OperatorOptions options, TimeProvider time, ILoggerFactory logs)
+    public ClusterWatch(
+        IKubernetes api, AgentWatcher watcher, WorkQueue queue, OperatorOptions options, TimeProvider time, ILoggerFactory logs)
     {
         this.watcher = watcher;
         this.queue = queue;
         this.time = time;
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         volumes = [.. namespaces.Select(ns =>
-            new Informer<ReplicatedVolume>(api, ResourceVolumes.Type, new InformerOptions { Namespace = ns }, time, logs.CreateLogger<Informer<ReplicatedVolume>>()))];
+            new Informer<ReplicatedVolume>(
+                api, ResourceVolumes.Type, new InformerOptions { Namespace = ns }, time, logs.CreateLogger<Informer<ReplicatedVolume>>()))];
         leases = new(
             api, ResourceTypes.Leases, new InformerOptions { Namespace = options.Namespace, LabelSelector = AgentLease.Label }, time,
             logs.CreateLogger<Informer<V1Lease>>());
@@ -71,11 +73,13 @@ public sealed class ClusterWatch : IDisposable
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
     /// <summary>The names of all nodes that ever had a Lease here, for finalizers that carry a shortened name.</summary>
-    public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node).Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
+    public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node)
+        .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
 
     /// <summary>Ends when one of its parts ends: without the others, what it shows would be wrong for ever.</summary>
     public Task RunAsync(CancellationToken token) =>
-        Together.RunAsync(token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);
+        Together.RunAsync(
+            token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);
 
     public void Dispose() => watcher.Changed -= OnAgent;
 

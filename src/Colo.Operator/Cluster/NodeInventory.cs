@@ -83,17 +83,21 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private ImmutableArray<NodeFacts> Make()
     {
-        foreach ((string Node, string Uid) kept in reservations.Where(p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
+        foreach ((string Node, string Uid) kept in reservations.Where(
+            p => Reports(p.Key.Node, p.Key.Uid) || time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
         {
             reservations.Remove(kept);
         }
 
         Dictionary<string, V1Node> nodes = cluster.Nodes.ToDictionary(n => n.Metadata.Name, n => n.Value, StringComparer.Ordinal);
-        ILookup<string, Resource<ReplicatedVolume>> primaries = cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentPrimary ?? "", StringComparer.Ordinal);
-        ILookup<string, Resource<ReplicatedVolume>> secondaries = cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
+        ILookup<string, Resource<ReplicatedVolume>> primaries =
+            cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentPrimary ?? "", StringComparer.Ordinal);
+        ILookup<string, Resource<ReplicatedVolume>> secondaries =
+            cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
 
         // An agent whose Node object is missing counts while it answers: outside a cluster of kubelets there are none.
-        IEnumerable<string> names = nodes.Keys.Union(cluster.Agents.Nodes.Where(n => cluster.Agents.Describe(n).Answers), StringComparer.Ordinal);
+        IEnumerable<string> names =
+            nodes.Keys.Union(cluster.Agents.Nodes.Where(n => cluster.Agents.Describe(n).Answers), StringComparer.Ordinal);
         return
         [
             .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name)) with
@@ -116,7 +120,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             AgentAnswers = agent.Answers,
             Schedulable = node?.Spec?.Unschedulable != true,
             Excluded = labels.GetValueOrDefault(ExcludedLabel) == "true",
-            FreeBufferMemoryBytes = agent.Status is { HasBufferMemoryBytes: true } status ? status.BufferMemoryBytes - status.BufferMemoryReservedBytes : null,
+            FreeBufferMemoryBytes = agent.Status is { HasBufferMemoryBytes: true } status
+                ? status.BufferMemoryBytes - status.BufferMemoryReservedBytes
+                : null,
             FreeVolumes = agent.Status is { HasFreeVolumes: true } reported ? reported.FreeVolumes : null,
             Pools = (agent.Status?.Pools ?? []).ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name]), StringComparer.Ordinal),
         };

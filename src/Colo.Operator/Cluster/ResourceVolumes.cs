@@ -10,5 +10,6 @@ public static class ResourceVolumes
     private const int MaxObjectBytes = 64 << 10;
 
     public static ResourceType<ReplicatedVolume> Type { get; } =
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, "replicatedvolumes", VolumeDocument.JsonOptions) { Kind = ReplicatedVolume.KindName, MaxObjectBytes = MaxObjectBytes };
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, "replicatedvolumes",
+            VolumeDocument.JsonOptions) { Kind = ReplicatedVolume.KindName, MaxObjectBytes = MaxObjectBytes };
 }

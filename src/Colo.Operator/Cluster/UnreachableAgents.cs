@@ -47,6 +47,8 @@ internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time,
         }
 
         long first = since.GetOrAdd(name, _ => time.GetTimestamp());
-        return node.Fault is not null && node.SilentFor <= RenewsWithin && time.GetElapsedTime(first) >= NotAnsweringFor ? $"{name}: {node.Fault}" : null;
+        return node.Fault is not null && node.SilentFor <= RenewsWithin && time.GetElapsedTime(first) >= NotAnsweringFor
+            ? $"{name}: {node.Fault}"
+            : null;
     }
 }

@@ -33,10 +33,12 @@ public static class StatusEvents
 
     private static IEnumerable<VolumeEvent> Provisioning(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
-        if (before.Phase is VolumePhase.Pending or VolumePhase.Provisioning && !Holds(before, ConditionType.Ready) && Holds(now, ConditionType.Ready)
+        if (before.Phase is VolumePhase.Pending or VolumePhase.Provisioning && !Holds(before, ConditionType.Ready)
+            && Holds(now, ConditionType.Ready)
             && now.Term == 1)
         {
-            yield return new(EventReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
+            yield return new(
+                EventReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
         }
     }
 
@@ -121,9 +123,12 @@ public static class StatusEvents
     private static IEnumerable<VolumeEvent> Errors(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) =>
         from error in now.Errors
         where error.Number > 0 && !before.Errors.Any(e => (e.Node, e.Number) == (error.Node, error.Number))
-        select new VolumeEvent(EventReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
+        select new VolumeEvent(
+            EventReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
 
-    /// <summary>A difference is reported when the first one is found, and again with the final count when the comparison has ended.</summary>
+    /// <summary>
+    /// A difference is reported when the first one is found, and again with the final count when the comparison has ended.
+    /// </summary>
     private static IEnumerable<VolumeEvent> Verify(VerifyStatus? before, ReplicatedVolumeStatus now)
     {
         if (now.Verify is not { } verify)
@@ -149,5 +154,6 @@ public static class StatusEvents
 
     private static bool Holds(ReplicatedVolumeStatus status, string type) => Condition(status, type)?.Status == "True";
 
-    private static VolumeCondition? Condition(ReplicatedVolumeStatus status, string type) => status.Conditions.FirstOrDefault(c => c.Type == type);
+    private static VolumeCondition? Condition(ReplicatedVolumeStatus status, string type) =>
+        status.Conditions.FirstOrDefault(c => c.Type == type);
 }

@@ -8,10 +8,12 @@ namespace Colo.Operator.Events;
 internal sealed class VolumeEventSender(EventRecorder recorder)
 {
     public void Send(Resource<ReplicatedVolume> volume, VolumeEvent volumeEvent) => recorder.Record(
-        ResourceVolumes.Type.ReferenceTo(volume), volumeEvent.IsWarning ? EventType.Warning : EventType.Normal, volumeEvent.Reason, volumeEvent.Message);
+        ResourceVolumes.Type.ReferenceTo(volume), volumeEvent.IsWarning ? EventType.Warning : EventType.Normal, volumeEvent.Reason,
+        volumeEvent.Message);
 
     /// <summary>An object that cannot be read as a volume at all.</summary>
     public void Unreadable(UnreadableObject volume) => recorder.Record(
-        ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
+        ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning,
+        EventReason.InvalidSpec,
         $"the operator cannot read this volume: {volume.Reason}");
 }

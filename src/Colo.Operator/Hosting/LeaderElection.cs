@@ -56,11 +56,14 @@ internal sealed class LeaderElection : IDisposable
     internal static bool HasDiedWithItsNode(string holder, TimeSpan silent, AgentWatcher agents, TimeSpan together)
     {
         int at = holder.LastIndexOf('@');
-        return at > 0 && agents.Describe(holder[(at + 1)..]) is { Answers: false, Status: not null } agent && agent.SilentFor - silent <= together;
+        return at > 0 && agents.Describe(holder[(at + 1)..]) is { Answers: false, Status: not null } agent
+            && agent.SilentFor - silent <= together;
     }
 
     public void Dispose() => api?.Dispose();
 
-    /// <summary>A renewal is seen up to a look later than it was made, so the Lease of a dead leader seems to fall silent later than its agent.</summary>
+    /// <summary>
+    /// A renewal is seen up to a look later than it was made, so the Lease of a dead leader seems to fall silent later than its agent.
+    /// </summary>
     private static TimeSpan Together(TimeSpan retry) => (retry * LeaderElectionOptions.Jitter) + AgentsCadence;
 }

@@ -25,14 +25,17 @@ internal static class MetricsLimits
         limits.KeepAliveTimeout = Idle;
     }
 
-    /// <summary>Silent connections must not keep out the kubelet, which would restart the operator: a new connection replaces one of them.</summary>
+    /// <summary>
+    /// Silent connections must not keep out the kubelet, which would restart the operator: a new connection replaces one of them.
+    /// </summary>
     public static void ReplaceConnections(this ListenOptions listen)
     {
         ReplaceableConnections places = new(Connections);
         listen.Use(next => async connection =>
         {
             Action leave = places.Enter(
-                (connection.RemoteEndPoint as IPEndPoint)?.Address, () => connection.Abort(new ConnectionAbortedException("too many connections")));
+                (connection.RemoteEndPoint as IPEndPoint)?.Address, () =>
+                    connection.Abort(new ConnectionAbortedException("too many connections")));
             try
             {
                 await next(connection);

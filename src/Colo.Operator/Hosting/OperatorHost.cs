@@ -54,7 +54,8 @@ public static class OperatorHost
     private static void AddCluster(this IServiceCollection services, OperatorOptions options)
     {
         services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(KubernetesConnection.FindConfiguration(options.Kubeconfig)));
-        services.AddSingleton(s => new WorkQueue("replicatedvolume", new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
+        services.AddSingleton(s => new WorkQueue(
+            "replicatedvolume", new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
         services.AddSingleton<ClusterWatch>();
         services.AddSingleton<NodeInventory>();
         services.AddSingleton(s => new EventRecorder(
@@ -81,7 +82,8 @@ public static class OperatorHost
         }
 
         services.AddSingleton(s => new AgentWatcher(
-            new AgentWatcherOptions { Tls = s.GetService<AgentTls>() }, s.GetRequiredService<TimeProvider>(), s.GetRequiredService<ILogger<AgentWatcher>>()));
+            new AgentWatcherOptions { Tls = s.GetService<AgentTls>() }, s.GetRequiredService<TimeProvider>(),
+            s.GetRequiredService<ILogger<AgentWatcher>>()));
         services.AddSingleton<IAgents>(s => s.GetRequiredService<AgentWatcher>());
     }
 

@@ -64,7 +64,8 @@ public sealed class OperatorOptions : IProgramOptions
     /// <summary>False: the agents have their certificates from elsewhere.</summary>
     public bool SignsCertificates => SigningCertificateFile.Length > 0;
 
-    public static ProgramCommand<OperatorOptions> Command() => new("colo-operator", "Manages the replicated volumes of a Kubernetes cluster.");
+    public static ProgramCommand<OperatorOptions> Command() =>
+        new("colo-operator", "Manages the replicated volumes of a Kubernetes cluster.");
 
     public IEnumerable<string> Faults()
     {

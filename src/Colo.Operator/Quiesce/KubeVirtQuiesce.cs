@@ -28,7 +28,8 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
     public async Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token)
     {
         string instance = InstanceOf(volume.Metadata)
-            ?? throw new QuiesceException($"checkpoint.quiesce is GuestAgent, but neither a label nor an annotation {InstanceKey} names the virtual machine");
+            ?? throw new QuiesceException(
+                $"checkpoint.quiesce is GuestAgent, but neither a label nor an annotation {InstanceKey} names the virtual machine");
 
         // It becomes a part of a path: ".." would lead to another resource.
         if (instance.Length > MaxNameLength || !instance.Split('.').All(VolumeRules.IsName))

@@ -29,12 +29,14 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     public VolumeRequests Read(VolumeSession session)
     {
-        foreach (string name in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value).Select(one => one.Key).ToArray())
+        foreach (string name in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value).Select(one => one.Key)
+            .ToArray())
         {
             session.Unwritten.Remove(name); // it was taken back, or is another request by now
         }
 
-        return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.TakenRequests).Without(session.Unwritten.Keys);
+        return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.TakenRequests)
+            .Without(session.Unwritten.Keys);
     }
 
     /// <summary>The final answers to the requests that this reconcile settled.</summary>
@@ -64,7 +66,8 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             }
         }
 
-        return [.. answers.Select(j => j.Value.Length > 0 ? j : j with { Value = requests.Given.GetValueOrDefault(RequestAnnotation.Of(j.Name)[0], "") })];
+        return [.. answers.Select(
+            j => j.Value.Length > 0 ? j : j with { Value = requests.Given.GetValueOrDefault(RequestAnnotation.Of(j.Name)[0], "") })];
     }
 
     public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<RequestAnswer> answers) =>
@@ -95,7 +98,9 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     }
 
     private static string? ValueOf(Resource<ReplicatedVolume> volume, string request) =>
-        volume.Metadata.Annotations is { } present && present.TryGetValue(RequestAnnotation.Of(request)[0], out string? value) ? value : null;
+        volume.Metadata.Annotations is { } present && present.TryGetValue(RequestAnnotation.Of(request)[0], out string? value)
+            ? value
+            : null;
 
     private bool HasWaited(VolumeSession session, string name, string value)
     {
@@ -113,7 +118,8 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     {
         JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
         Resource<ReplicatedVolume>? latest = session.Volume;
-        for (int attempt = 0; attempt < MaxAttempts && latest is not null && latest.Uid == session.Uid && ValueOf(latest, request.Name) == request.Value; attempt++)
+        for (int attempt = 0; attempt < MaxAttempts && latest is not null && latest.Uid == session.Uid
+            && ValueOf(latest, request.Name) == request.Value; attempt++)
         {
             JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = latest.ResourceVersion, ["annotations"] = annotations.DeepClone() } };
             try

@@ -166,7 +166,8 @@ public sealed record VolumeRequests
     {
         if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || ofTerm <= 0)
         {
-            unreadable.Add(new(RequestName.Failover, RequestOutcome.Refused, $"{RequestAnnotation.Failover}: the term that you saw (status.term), not '{term}'"));
+            unreadable.Add(new(RequestName.Failover, RequestOutcome.Refused,
+                $"{RequestAnnotation.Failover}: the term that you saw (status.term), not '{term}'"));
             return null;
         }
 
@@ -174,7 +175,8 @@ public sealed record VolumeRequests
         if (recoveryPoint is not null && point is null)
         {
             string allowed = string.Join(" or ", Choice.Names<RecoveryPoint>());
-            unreadable.Add(new(RequestName.Failover, RequestOutcome.Refused, $"{RequestAnnotation.RecoveryPoint}: {allowed}, not '{recoveryPoint}'"));
+            unreadable.Add(
+                new(RequestName.Failover, RequestOutcome.Refused, $"{RequestAnnotation.RecoveryPoint}: {allowed}, not '{recoveryPoint}'"));
             return null;
         }
 

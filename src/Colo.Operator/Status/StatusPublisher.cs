@@ -41,7 +41,8 @@ internal sealed class StatusPublisher
     public async Task<bool> PublishAsync(VolumeSession session, ReplicatedVolumeStatus now, VolumePlan? plan, CancellationToken token)
     {
         ReplicatedVolumeStatus before = session.Before;
-        bool isSignificant = session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
+        bool isSignificant =
+            session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
         if (!isSignificant && !(CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now)))
         {
             return true;

@@ -27,10 +27,12 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
         request.CertificateExtensions.Add(names.Build());
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, critical: true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, critical: true));
-        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new("1.3.6.1.5.5.7.3.1"), new("1.3.6.1.5.5.7.3.2")], critical: false));
+        request.CertificateExtensions.Add(
+            new X509EnhancedKeyUsageExtension([new("1.3.6.1.5.5.7.3.1"), new("1.3.6.1.5.5.7.3.2")], critical: false));
         if (authority.Extensions.OfType<X509SubjectKeyIdentifierExtension>().Any())
         {
-            request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(authority, includeKeyIdentifier: true, includeIssuerAndSerial: false));
+            request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(
+                authority, includeKeyIdentifier: true, includeIssuerAndSerial: false));
         }
 
         DateTimeOffset now = time.GetUtcNow(), end = now + Lifetime, last = new(authority.NotAfter);
@@ -42,7 +44,8 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
         // Positive, and never one that was given before.
         byte[] serial = RandomNumberGenerator.GetBytes(SerialBytes);
         serial[0] = (byte)((serial[0] & 0x7f) | 1);
-        using X509Certificate2 signed = request.Create(authority.SubjectName, GeneratorOf(authority), now - Skew, end < last ? end : last, serial);
+        using X509Certificate2 signed =
+            request.Create(authority.SubjectName, GeneratorOf(authority), now - Skew, end < last ? end : last, serial);
         return signed.ExportCertificatePem() + "\n";
     }
 

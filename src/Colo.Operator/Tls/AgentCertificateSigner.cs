@@ -10,12 +10,14 @@ using k8s.Models;
 namespace Colo.Operator.Tls;
 
 /// <summary>
-/// Gives each node's agent a certificate of its own: approves and signs every CertificateSigningRequest for <see cref="AgentCertificates.Signer"/>,
-/// or denies it with the reason. A request that another party has denied stays denied. One that a person approved is signed only if it is valid.
-/// Runs while this operator leads.
+/// Gives each node's agent a certificate of its own: approves and signs every CertificateSigningRequest for
+/// <see cref="AgentCertificates.Signer"/>, or denies it with the reason. A request that another party has denied stays denied. One that a
+/// person approved is signed only if it is valid. Runs while this operator leads.
 /// </summary>
-/// <remarks>The requests are read page by page and not kept. So the operator's memory does not depend on how many there are: an agent in the wrong
-/// hands can make as many as it likes, and Kubernetes keeps them for an hour.</remarks>
+/// <remarks>
+/// The requests are read page by page and not kept. So the operator's memory does not depend on how many there are: an agent in the wrong
+/// hands can make as many as it likes, and Kubernetes keeps them for an hour.
+/// </remarks>
 internal sealed class AgentCertificateSigner(
     IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<AgentCertificateSigner> log)
 {
@@ -26,8 +28,10 @@ internal sealed class AgentCertificateSigner(
     /// <summary>etcd keeps objects of up to 1.5 MiB, so a page has at most 15 MiB.</summary>
     private const int PageSize = 10;
 
-    /// <summary>Requests of one pod that are answered in one pass. An agent waits for one at a time. The others must not wait for one that makes
-    /// thousands.</summary>
+    /// <summary>
+    /// Requests of one pod that are answered in one pass. An agent waits for one at a time. The others must not wait for one that makes
+    /// thousands.
+    /// </summary>
     private const int MaxAnswersPerPod = 3;
 
     /// <summary>Between two passes. An agent without a certificate waits for it, once in the life of its node.</summary>
@@ -142,12 +146,14 @@ internal sealed class AgentCertificateSigner(
 
     /// <summary>At the version that was read: an earlier decision of another party holds.</summary>
     private Task<Resource<V1CertificateSigningRequest>> DecideAsync(
-        Resource<V1CertificateSigningRequest> found, string condition, string reason, string message, string subresource, CancellationToken token)
+        Resource<V1CertificateSigningRequest> found, string condition, string reason, string message, string subresource,
+        CancellationToken token)
     {
         JsonObject document = Document(found);
         document["status"]!["conditions"] = new JsonArray(
         [
-            .. (found.Value.Status?.Conditions ?? []).Select(c => Condition(c.Type, c.Reason, c.Message)), Condition(condition, reason, message),
+            .. (found.Value.Status?.Conditions ?? []).Select(c => Condition(c.Type, c.Reason, c.Message)),
+            Condition(condition, reason, message),
         ]);
         return requests.ReplaceAsync(found.Key, document, subresource, token);
     }
@@ -155,7 +161,8 @@ internal sealed class AgentCertificateSigner(
     private async Task SignAsync(Resource<V1CertificateSigningRequest> found, AgentRequest asked, string node, CancellationToken token)
     {
         JsonObject document = Document(found);
-        document["status"]!["conditions"] = new JsonArray([.. found.Value.Status!.Conditions.Select(c => Condition(c.Type, c.Reason, c.Message))]);
+        document["status"]!["conditions"] =
+            new JsonArray([.. found.Value.Status!.Conditions.Select(c => Condition(c.Type, c.Reason, c.Message))]);
         try
         {
             document["status"]!["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(authority.Sign(asked.Key, node)));
@@ -163,7 +170,8 @@ internal sealed class AgentCertificateSigner(
         catch (Exception e) when (e is CryptographicException or IOException or UnauthorizedAccessException)
         {
             // It is tried again. The agent goes on with the certificate that it has.
-            throw new IOException($"the certificate of {node} is not signed: {options.SigningCertificateFile}, {options.SigningKeyFile}: {e.Message}", e);
+            throw new IOException(
+                $"the certificate of {node} is not signed: {options.SigningCertificateFile}, {options.SigningKeyFile}: {e.Message}", e);
         }
 
         await requests.ReplaceAsync(found.Key, document, "status", token);

@@ -16,7 +16,8 @@ internal sealed class AgentRequest
     private const string PodUid = "authentication.kubernetes.io/pod-uid";
     private const int MinRsaBits = 2048;
 
-    private AgentRequest(string pod, string podUid, PublicKey key, string[] names) => (Pod, podUidAsked, Key, this.names) = (pod, podUid, key, names);
+    private AgentRequest(string pod, string podUid, PublicKey key, string[] names) =>
+        (Pod, podUidAsked, Key, this.names) = (pod, podUid, key, names);
 
     private readonly string podUidAsked;
     private readonly string[] names;
@@ -50,7 +51,8 @@ internal sealed class AgentRequest
         {
             // Loading verifies the signature, which proves that the requester has the key.
             CertificateRequest asked = CertificateRequest.LoadSigningRequestPem(
-                Encoding.ASCII.GetString(spec.Request), HashAlgorithmName.SHA256, CertificateRequestLoadOptions.UnsafeLoadCertificateExtensions);
+                Encoding.ASCII.GetString(spec.Request), HashAlgorithmName.SHA256,
+                CertificateRequestLoadOptions.UnsafeLoadCertificateExtensions);
             string[] names =
             [
                 .. asked.CertificateExtensions.Where(e => e.Oid?.Value == "2.5.29.17")
@@ -96,5 +98,7 @@ internal sealed class AgentRequest
     }
 
     private static string? Single(V1CertificateSigningRequestSpec spec, string key) =>
-        spec.Extra is not null && spec.Extra.TryGetValue(key, out IList<string>? values) && values is [{ Length: > 0 } value] ? value : null;
+        spec.Extra is not null && spec.Extra.TryGetValue(key, out IList<string>? values) && values is [{ Length: > 0 } value]
+            ? value
+            : null;
 }

@@ -88,14 +88,17 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         }
     }
 
-    /// <summary>Reports copies of an earlier volume with the same name. They are left alone. There is one Event for each node, however many copies its agent
-    /// reports.</summary>
+    /// <summary>
+    /// Reports copies of an earlier volume with the same name. They are left alone. There is one Event for each node, however many copies
+    /// its agent reports.
+    /// </summary>
     private void ReportFormerReplicas(VolumeSession session, VolumeOutcome outcome)
     {
         foreach (string node in outcome.Seen.Agents.Keys)
         {
             VolumeStatus? other = cluster.Agents.Describe(node).Volumes
-                .FirstOrDefault(v => (v.Namespace, v.Name) == (session.Volume.Key.Namespace, session.Volume.Key.Name) && v.Uid != session.Uid);
+                .FirstOrDefault(
+                    v => (v.Namespace, v.Name) == (session.Volume.Key.Namespace, session.Volume.Key.Name) && v.Uid != session.Uid);
             if (other is not null && session.Reported.Add($"{node} holds a former volume"))
             {
                 events.Send(session.Volume, new(

@@ -31,7 +31,9 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>See <see cref="Requests.VolumeRequests.Read"/>.</summary>
     public HashSet<string> TakenRequests { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>By the name of a request: its annotation's value, and the answer that could not be written yet. It is not carried out again.</summary>
+    /// <summary>
+    /// By the name of a request: its annotation's value, and the answer that could not be written yet. It is not carried out again.
+    /// </summary>
     public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The last term in which this process saw the volume Ready.</summary>

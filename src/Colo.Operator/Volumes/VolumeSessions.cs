@@ -8,7 +8,8 @@ using k8s;
 namespace Colo.Operator.Volumes;
 
 /// <summary>One session per volume. A volume that is recreated under the same name gets a new session.</summary>
-internal sealed class VolumeSessions(IKubernetes api, IAgents agents, OperatorOptions options, TimeProvider time, ILogger<VolumeSessions> log)
+internal sealed class VolumeSessions(
+    IKubernetes api, IAgents agents, OperatorOptions options, TimeProvider time, ILogger<VolumeSessions> log)
 {
     private readonly ConcurrentDictionary<ObjectKey, VolumeSession> sessions = new();
 
@@ -34,7 +35,8 @@ internal sealed class VolumeSessions(IKubernetes api, IAgents agents, OperatorOp
         }
 
         ReconcileRecordStore record = new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, volume.Uid));
-        VolumeSession session = new(volume.Uid, new VolumeReconciler(volume.Uid, agents, record, reconcilerOptions, time), record) { PublishedAt = time.GetTimestamp() };
+        VolumeSession session = new(volume.Uid, new VolumeReconciler(volume.Uid, agents, record, reconcilerOptions, time),
+            record) { PublishedAt = time.GetTimestamp() };
         sessions[volume.Key] = session;
         return session;
     }

@@ -168,12 +168,15 @@ internal sealed class VolumeWorker(
     }
 
     private static IEnumerable<string> NamedIn(ReplicatedVolumeStatus? status) =>
-        status is null ? [] : status.Replicas.Select(r => r.Node).Append(status.CurrentPrimary).Append(status.CurrentSecondary).Where(n => n.Length > 0);
+        status is null
+            ? []
+            : status.Replicas.Select(r => r.Node).Append(status.CurrentPrimary).Append(status.CurrentSecondary).Where(n => n.Length > 0);
 
     /// <summary>Adds what only the operator knows: the last request, and why agents are unreachable.</summary>
     private ReplicatedVolumeStatus Complete(VolumeSession session, ReplicatedVolumeStatus status, VolumePlan? plan, VolumeObservation seen)
     {
         bool looksForNodes = plan?.State is VolumeState.Unplaced or VolumeState.Unrecorded;
-        return unreachable.Note(status, looksForNodes ? cluster.Agents.Nodes : seen.Agents.Keys) with { LastRequest = session.Before.LastRequest };
+        return unreachable.Note(
+            status, looksForNodes ? cluster.Agents.Nodes : seen.Agents.Keys) with { LastRequest = session.Before.LastRequest };
     }
 }

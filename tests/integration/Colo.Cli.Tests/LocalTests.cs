@@ -153,7 +153,7 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task With_a_manual_policy_nothing_is_promoted_until_a_person_asks()
+    public async Task With_a_manual_policy_nothing_is_promoted_until_a_user_asks()
     {
         await using LocalInstallation local = new();
         await local.UpAsync("  failover: {policy: Manual, heartbeatTimeout: 500ms}");
@@ -264,7 +264,7 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task Verify_tells_by_its_exit_code_whether_the_copies_differed()
+    public async Task Verify_reports_by_its_exit_code_whether_the_copies_differed()
     {
         await using LocalInstallation local = new();
         await local.UpAsync();

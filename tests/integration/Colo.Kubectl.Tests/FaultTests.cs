@@ -47,7 +47,7 @@ public sealed class FaultTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task Who_may_nothing_is_told_what_is_forbidden()
+    public async Task A_user_without_rights_sees_what_is_forbidden()
     {
         string @namespace = await cluster.NewNamespaceAsync();
         Coloctl nobody = new(await cluster.Server.KubeconfigForUserAsync("nobody-in-particular"), @namespace);
@@ -63,7 +63,7 @@ public sealed class FaultTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task Who_may_only_read_sees_the_volume_and_is_told_that_patching_it_is_forbidden()
+    public async Task A_read_only_user_sees_the_volume_and_that_patching_it_is_forbidden()
     {
         string @namespace = await cluster.NewNamespaceAsync();
         await cluster.CreateVolumeAsync(@namespace, "db");
@@ -79,7 +79,7 @@ public sealed class FaultTests(ColoCluster cluster)
     [Theory]
     [InlineData("editor", "get, list, watch, patch")]
     [InlineData("editor-without-watch", "get, patch")]
-    public async Task Who_may_edit_volumes_may_ask_though_they_see_no_Leases(string user, string verbs)
+    public async Task An_editor_can_make_requests_without_access_to_Leases(string user, string verbs)
     {
         string @namespace = await cluster.NewNamespaceAsync();
         await cluster.CreateVolumeAsync(@namespace, "db");
@@ -95,7 +95,7 @@ public sealed class FaultTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task A_cluster_that_nobody_answers_for_is_named()
+    public async Task An_unreachable_cluster_is_named()
     {
         using TempDirectory directory = new();
         string text = await File.ReadAllTextAsync(cluster.Server.AdminKubeconfig);

@@ -46,7 +46,7 @@ public sealed class OwnServerTests
     }
 
     [Fact]
-    public async Task Whether_an_operator_runs_is_told_by_its_Lease_when_a_request_is_not_answered()
+    public async Task Whether_an_operator_runs_is_detected_by_its_Lease_when_a_request_is_not_answered()
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
         await ColoCluster.InstallCrdAsync(server);

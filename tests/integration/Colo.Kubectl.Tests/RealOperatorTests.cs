@@ -6,7 +6,7 @@ namespace Colo.KubectlTests;
 public sealed class RealOperatorTests(ColoCluster kube)
 {
     [Fact]
-    public async Task Requests_are_carried_out_refused_or_left_waiting_and_coloctl_tells_which()
+    public async Task Requests_are_carried_out_refused_or_left_waiting_and_coloctl_reports_which()
     {
         await using Testing.Kube.ColoCluster cluster = await Testing.Kube.ColoCluster.StartAsync(
             kube.Server, await kube.NewNamespaceAsync(), "a", "b");

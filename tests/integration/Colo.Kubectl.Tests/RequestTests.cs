@@ -12,7 +12,7 @@ public sealed class RequestTests(ColoCluster cluster)
     [InlineData("switchover", "node-c", "switchover", "--to", "node-c")]
     [InlineData("failover", "3", "failover")]
     [InlineData("resync", "node-b", "resync", "--node", "node-b")]
-    public async Task A_request_is_an_annotation_and_its_outcome_is_told(string verb, string? value, params string[] arguments)
+    public async Task A_request_is_an_annotation_and_its_outcome_is_reported(string verb, string? value, params string[] arguments)
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
@@ -48,7 +48,7 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task A_request_that_is_under_way_is_waited_for_and_what_happens_is_told()
+    public async Task A_request_that_is_in_progress_is_waited_for_and_what_happens_is_reported()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
@@ -150,7 +150,7 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task A_volume_that_is_deleted_while_its_request_waits_is_told()
+    public async Task A_volume_that_is_deleted_while_its_request_waits_is_reported()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
@@ -165,7 +165,7 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task A_request_that_another_replaces_is_told()
+    public async Task A_request_that_another_replaces_is_reported()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");

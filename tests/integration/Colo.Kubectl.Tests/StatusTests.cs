@@ -134,7 +134,7 @@ public sealed class StatusTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task An_empty_namespace_is_said_to_be_empty()
+    public async Task An_empty_namespace_is_reported_as_empty()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
 

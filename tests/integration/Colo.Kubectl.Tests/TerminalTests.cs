@@ -26,7 +26,7 @@ public sealed class TerminalTests(ColoCluster cluster)
     [Theory]
     [InlineData("NO_COLOR", "1", "\e[1mProtected")]
     [InlineData("TERM", "dumb", " Protected")]
-    public async Task Who_asks_for_no_colours_gets_none(string variable, string value, string shown)
+    public async Task Colours_can_be_disabled(string variable, string value, string shown)
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");

@@ -34,7 +34,7 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
     }
 
     [Fact]
-    public async Task An_older_agent_is_told_of_and_its_volumes_are_protected_and_failed_over_all_the_same()
+    public async Task An_older_agent_is_reported_and_its_volumes_are_protected_and_failed_over_anyway()
     {
         AgentUnderTest? real = null;
         await using OlderAgent older = await OlderAgent.StartAsync(() => real!.GrpcPort);

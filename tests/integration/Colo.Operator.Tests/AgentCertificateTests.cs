@@ -48,7 +48,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     }
 
     [Fact]
-    public async Task An_agent_that_asks_for_another_nodes_certificate_is_denied_in_words()
+    public async Task An_agent_that_asks_for_another_nodes_certificate_is_denied_with_a_reason()
     {
         StartSigningOperator();
         AgentUnderTest agent = await AddAgentAsync("b", podOnNode: "a");
@@ -69,7 +69,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     }
 
     [Fact]
-    public async Task A_restarted_agent_keeps_its_certificate_and_one_that_has_ended_is_asked_for_anew()
+    public async Task A_restarted_agent_keeps_its_certificate_and_one_that_has_expired_is_renewed()
     {
         OperatorProcess signer = StartSigningOperator();
         AgentUnderTest agent = await AddAgentAsync("a", "a");

@@ -92,7 +92,7 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_deletion_goes_on_without_a_dead_node_and_tells_what_is_left_there()
+    public async Task A_deletion_continues_without_a_dead_node_and_reports_what_is_left_there()
     {
         StartOperator("--deletion-grace=4s");
         (_, string secondary) = await ProtectedVolumeAsync();

@@ -22,7 +22,7 @@ public sealed class OptionsTests
     }
 
     [Fact]
-    public void A_word_that_is_no_option_is_refused() =>
+    public void An_unknown_argument_is_refused() =>
         Should.Throw<OptionsException>(() => Read("--worker", "3")).Message.ShouldContain("--worker");
 
     [Fact]

@@ -44,7 +44,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_stale_copy_is_promoted_only_for_a_person_who_names_the_uid()
+    public async Task A_stale_copy_is_promoted_only_for_a_user_who_names_the_uid()
     {
         StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
@@ -74,7 +74,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task An_invalid_spec_is_told_and_nothing_is_done_until_it_is_corrected()
+    public async Task An_invalid_spec_is_reported_and_nothing_is_done_until_it_is_corrected()
     {
         StartOperator();
         await Cluster.CreateVolumeAsync("v", "size: 16Mi, checkpoint: {interval: 50ms}");

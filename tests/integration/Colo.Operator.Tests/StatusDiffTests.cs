@@ -16,7 +16,7 @@ public sealed class StatusDiffTests
     };
 
     [Fact]
-    public void A_status_that_was_read_back_is_no_news()
+    public void A_status_that_was_read_back_is_not_significant()
     {
         ReplicatedVolumeStatus read = Made with
         {
@@ -32,7 +32,7 @@ public sealed class StatusDiffTests
     }
 
     [Fact]
-    public void Counters_and_sentences_are_no_news_and_a_phase_or_a_reason_is()
+    public void Counters_and_sentences_are_not_significant_and_a_phase_or_a_reason_is()
     {
         ReplicatedVolumeStatus later = Made with { Message = "node-b has been silent for 2.0 s", Checkpoint = new CheckpointStatus { Sequence = 5 } };
         StatusDiff.Differs(Made, later).ShouldBeFalse();

@@ -54,7 +54,7 @@ public sealed class WorkerLimitTests
     }
 
     [Fact]
-    public void A_finished_round_frees_its_place()
+    public void A_finished_reconcile_frees_its_slot()
     {
         for (int i = 0; i < 20; i++)
         {

@@ -16,7 +16,7 @@ public sealed class ReadmeTableTests
     }
 
     [Fact]
-    public void The_README_names_no_situation_that_the_code_does_not_have()
+    public void The_README_names_no_state_that_the_code_does_not_have()
     {
         string[] known = [.. Enum.GetNames<VolumeState>(), .. Enum.GetNames<SwitchoverStep>(), "state", "step"];
 

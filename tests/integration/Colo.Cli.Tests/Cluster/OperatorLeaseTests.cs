@@ -19,7 +19,7 @@ public sealed class OperatorLeaseTests
         OperatorLease.Evaluate([Lease("1")], [Lease("1")], Long).Runs.ShouldBe(false);
 
     [Fact]
-    public void One_that_was_not_watched_for_its_duration_tells_nothing() =>
+    public void One_that_was_not_watched_for_its_duration_is_inconclusive() =>
         OperatorLease.Evaluate([Lease("1")], [Lease("1")], TimeSpan.FromSeconds(2)).Runs.ShouldBeNull();
 
     [Fact]

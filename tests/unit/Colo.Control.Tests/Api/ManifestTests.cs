@@ -57,7 +57,7 @@ public sealed class ManifestTests
     }
 
     [Fact]
-    public void All_errors_of_a_file_are_told_at_once()
+    public void All_errors_of_a_file_are_reported_at_once()
     {
         IReadOnlyList<ManifestError> errors = Refused("apiVersion: v1\nkind: Pod\nmetadata: {name: Up_Per}\nspec: {colour: red}\n");
 

@@ -34,7 +34,7 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task A_frozen_agent_keeps_its_connection_and_is_silent_all_the_same()
+    public async Task A_frozen_agent_keeps_its_connection_and_is_silent_anyway()
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-a", directory.Path, directory.File("records"));
@@ -89,7 +89,7 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task A_node_whose_Lease_says_that_it_was_told_to_end_is_known_to_have_left_in_order_until_it_says_otherwise()
+    public async Task A_node_whose_Lease_says_that_it_is_shutting_down_is_known_to_have_stopped_gracefully_until_it_says_otherwise()
     {
         await using AgentWatcher watcher = NewWatcher();
         watcher.Set("node-a", "unix:/nowhere/grpc.sock");
@@ -102,7 +102,7 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task A_node_that_nobody_told_of_is_silent_only_since_it_was_asked_for()
+    public async Task An_unknown_node_is_silent_only_since_its_first_lookup()
     {
         await using AgentWatcher watcher = NewWatcher();
 
@@ -218,7 +218,7 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task Mutual_TLS_is_taken_up_and_a_wrong_authority_and_an_expired_certificate_are_told_in_words()
+    public async Task Mutual_TLS_is_used_and_a_wrong_authority_and_an_expired_certificate_are_reported_with_a_reason()
     {
         using Authority ours = new("ours");
         using Authority theirs = new("theirs");

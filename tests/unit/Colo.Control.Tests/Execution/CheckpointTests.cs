@@ -24,7 +24,7 @@ public sealed class CheckpointTests
     }
 
     [Fact]
-    public async Task If_the_primary_dies_before_the_first_checkpoint_a_person_can_choose_the_latest_write()
+    public async Task If_the_primary_dies_before_the_first_checkpoint_a_user_can_choose_the_latest_write()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
@@ -59,5 +59,5 @@ public sealed class CheckpointTests
         Spec = volume.Volume.Spec with { Mode = VolumeMode.Colo, Checkpoint = new CheckpointSpec { Interval = Duration.FromSeconds(3600) } },
     };
 
-    private static bool IsReady(VolumeOutcome round) => round.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool IsReady(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

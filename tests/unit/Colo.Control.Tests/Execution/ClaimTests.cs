@@ -23,14 +23,14 @@ public sealed class ClaimTests
     }
 
     [Fact]
-    public async Task A_new_volume_that_an_agent_claims_waits_for_a_person()
+    public async Task A_new_volume_that_an_agent_claims_waits_for_a_user()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await using FakeAgent hostile = await ClaimAsync(volume, "r1");
 
-        VolumeOutcome round = await volume.ReconcileAsync();
+        VolumeOutcome outcome = await volume.ReconcileAsync();
 
-        round.Status.Message.ShouldContain("there is none, and node-x reports a copy of the volume");
+        outcome.Status.Message.ShouldContain("there is none, and node-x reports a copy of the volume");
         volume.Records.Read().ShouldBeNull();
 
         // A person trusts that copy.

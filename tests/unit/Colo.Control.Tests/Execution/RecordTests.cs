@@ -112,7 +112,7 @@ public sealed class RecordTests
     }
 
     [Fact]
-    public async Task If_a_restored_record_promoted_a_stale_copy_the_writes_of_the_former_primary_stay_until_a_person_decides()
+    public async Task If_a_restored_record_promoted_a_stale_copy_the_writes_of_the_former_primary_stay_until_a_user_decides()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();

@@ -115,5 +115,5 @@ public sealed class TakeoverTests
             }
         };
 
-    private static bool IsReady(VolumeOutcome round) => round.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool IsReady(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>Real agents, a watcher that follows them as the operator's does, and rounds of one volume by hand.</summary>
+/// <summary>Real agents, a watcher that follows them as the operator's does, and reconciles of one volume by hand.</summary>
 internal sealed class VolumeFixture : IAsyncDisposable
 {
     public const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-00000000d21e";
@@ -117,7 +117,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
         return result;
     }
 
-    /// <summary>Rounds, as a work queue would run them, until the condition holds.</summary>
+    /// <summary>Reconciles, as a work queue would run them, until the condition holds.</summary>
     public async Task<VolumeOutcome> UntilAsync(Func<VolumeOutcome, bool> condition, string what)
     {
         VolumeOutcome? last = null;

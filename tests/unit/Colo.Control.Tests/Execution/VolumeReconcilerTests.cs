@@ -4,7 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>Rounds against real agents, which are seen through a watcher as in a cluster.</summary>
+/// <summary>Reconciles against real agents, which are seen through a watcher as in a cluster.</summary>
 public sealed class VolumeReconcilerTests
 {
     [Fact]
@@ -56,12 +56,12 @@ public sealed class VolumeReconcilerTests
     }
 
     [Fact]
-    public async Task A_driver_that_knows_nothing_of_the_past_finishes_what_another_began()
+    public async Task A_reconciler_that_knows_nothing_of_the_past_finishes_what_another_began()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         while ((await volume.ReconcileAsync()).Status.Phase != VolumePhase.Protected)
         {
-            // Each round is fixture by a new process, as it were.
+            // Simulate a new process for each reconcile.
             volume.RestartReconciler();
             await Task.Delay(20);
         }
@@ -161,7 +161,7 @@ public sealed class VolumeReconcilerTests
     }
 
     [Fact]
-    public async Task A_larger_size_is_told_and_the_volume_stays_protected_also_through_a_new_copy()
+    public async Task A_larger_size_is_reported_and_the_volume_stays_protected_also_through_a_new_copy()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
@@ -174,7 +174,7 @@ public sealed class VolumeReconcilerTests
     }
 
     [Fact]
-    public async Task A_deletion_clears_each_node_and_goes_on_without_one_that_is_dead_for_the_grace_period()
+    public async Task A_deletion_clears_each_node_and_continues_without_one_that_is_dead_for_the_grace_period()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(deadNodeGrace: TimeSpan.FromSeconds(5));
         await volume.UntilProtectedAsync();
@@ -192,5 +192,5 @@ public sealed class VolumeReconcilerTests
         volume.Holders.ShouldBe([dead]);
     }
 
-    private static bool Ready(VolumeOutcome round) => round.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool Ready(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

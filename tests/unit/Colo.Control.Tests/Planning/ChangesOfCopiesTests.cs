@@ -41,7 +41,7 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
-    public void An_excluded_node_that_is_attached_is_let_go_of_before_the_record_changes()
+    public void An_excluded_node_that_is_attached_is_detached_before_the_record_changes()
     {
         VolumePlan plan = Plan([A, B with { Excluded = true }, C], Given.Record(), Given.Primary(), Given.Secondary());
 
@@ -120,7 +120,7 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
-    public void A_primary_that_replicates_to_a_node_that_is_no_secondary_any_more_lets_go_of_it() =>
+    public void A_primary_that_replicates_to_a_node_that_is_no_secondary_any_more_detaches_it() =>
         Given.Plan(Given.Record(SecondaryState.Syncing), Given.Primary() with { PeerNode = "node-x" }, Given.Secondary()).Actions.ShouldHaveSingleItem()
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
 

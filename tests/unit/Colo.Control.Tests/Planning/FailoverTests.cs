@@ -17,7 +17,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_person_who_accepts_a_loss_does_not_get_newer_data_than_the_last_checkpoint_unasked()
+    public void A_user_who_accepts_a_loss_does_not_get_newer_data_than_the_last_checkpoint_unasked()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
         ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true };
@@ -31,7 +31,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_secondary_whose_disk_fails_behind_its_answers_is_let_go_after_the_heartbeat_timeout()
+    public void A_secondary_whose_disk_fails_behind_its_answers_is_detached_after_the_heartbeat_timeout()
     {
         VolumePlan Plan(double seconds) => Given.Plan(
             Given.Record(), Given.Primary(), Given.Secondary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "fsync failed" });
@@ -81,7 +81,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void An_agent_that_was_told_to_end_gets_the_time_of_a_restart_and_no_more()
+    public void An_agent_that_is_shutting_down_gets_the_time_of_a_restart_and_no_more()
     {
         ObservedReplica restarting = Given.Silent("node-a", 29.9) with { StoppedGracefully = true };
 
@@ -92,7 +92,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_recorded_takeover_to_the_last_checkpoint_waits_where_the_checkpoint_was_lost_before_the_promotion()
+    public void A_recorded_takeover_to_the_last_checkpoint_waits_if_the_checkpoint_was_lost_before_the_promotion()
     {
         // The record was swapped, then the new primary's machine lost power and its buffers with it: what its disk holds is no checkpoint.
         VolumeRecord swapped = Given.Record().TakenOver("node-b", SecondaryState.Stale);
@@ -109,7 +109,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_faulted_second_copy_is_opened_again_because_the_fault_may_have_been_of_the_moment()
+    public void A_faulted_second_copy_is_opened_again_because_the_fault_may_have_been_transient()
     {
         VolumePlan plan = Given.Plan(
             Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone),
@@ -156,7 +156,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_manual_policy_waits_for_a_person()
+    public void A_manual_policy_waits_for_a_user()
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 3600), Survivor, Given.Spec(FailoverMode.Manual));
 
@@ -165,7 +165,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_person_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
+    public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
         VolumeIntent asked = new() { Failover = new FailoverRequest(7, RecoveryPoint.LastCheckpoint) };
 
@@ -276,7 +276,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_takeover_that_was_recorded_but_not_carried_out_is_completed_by_whoever_comes_next()
+    public void A_takeover_that_was_recorded_but_not_carried_out_is_completed_by_the_next_operator()
     {
         VolumeRecord recorded = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale);
 
@@ -312,7 +312,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void Without_a_checkpoint_a_failover_to_it_is_refused_and_a_person_can_choose_the_latest_write()
+    public void Without_a_checkpoint_a_failover_to_it_is_refused_and_a_user_can_choose_the_latest_write()
     {
         ReplicatedVolumeSpec toCheckpoint = Given.Spec() with { Mode = VolumeMode.Colo };
         ObservedReplica without = Survivor with { HoldsCheckpoint = false };
@@ -328,7 +328,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_faulted_primary_that_nobody_may_replace_is_opened_again()
+    public void A_faulted_primary_without_a_successor_is_opened_again()
     {
         VolumePlan plan = Given.Plan(
             Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Faulted) with { Error = "promotion failed" }, Survivor);

@@ -11,8 +11,8 @@ public sealed class ModelProperties
 {
     private enum What
     {
-        Round,
-        HalfRound,
+        Reconcile,
+        HalfReconcile,
         Time,
         WriteA,
         WriteB,
@@ -44,7 +44,7 @@ public sealed class ModelProperties
     }
 
     private static readonly Gen<What> Event = Gen.Frequency(
-        (12, Gen.Const(What.Round)),
+        (12, Gen.Const(What.Reconcile)),
         (8, Gen.Const(What.Time)),
         (6, Gen.Const(What.Finish)),
         (20, Gen.Int[0, (int)What.FailOver].Select(i => (What)i)));
@@ -71,7 +71,7 @@ public sealed class ModelProperties
                 for (int round = 0; round < 40 && !Settled(world); round++)
                 {
                     world.Heal();
-                    world.Round(int.MaxValue);
+                    world.Reconcile(int.MaxValue);
                 }
 
                 if (!Settled(world))
@@ -94,7 +94,7 @@ public sealed class ModelProperties
                 for (int round = 0; round < 60 && !Settled(world); round++)
                 {
                     world.Heal();
-                    world.Round(int.MaxValue);
+                    world.Reconcile(int.MaxValue);
                 }
 
                 if (!Settled(world))
@@ -154,8 +154,8 @@ public sealed class ModelProperties
         ModelAgent b = world["node-b"];
         switch (what)
         {
-            case What.Round: world.Round(int.MaxValue); break;
-            case What.HalfRound: world.Round(1); break;
+            case What.Reconcile: world.Reconcile(int.MaxValue); break;
+            case What.HalfReconcile: world.Reconcile(1); break;
             case What.Time: world.Time(); break;
             case What.WriteA: world.GuestWrite(a); break;
             case What.WriteB: world.GuestWrite(b); break;

@@ -65,7 +65,7 @@ internal sealed class ModelWorld
     }
 
     /// <summary>Plans, then does at most <paramref name="actionsBeforeDeath"/> of the actions: whoever drives may die anywhere.</summary>
-    public void Round(int actionsBeforeDeath)
+    public void Reconcile(int actionsBeforeDeath)
     {
         ReplicatedVolumeSpec spec = Given.Spec(manual ? FailoverMode.Manual : FailoverMode.Automatic);
         spec = spec with { Placement = spec.Placement with { PrimaryNode = PrimaryNode } };

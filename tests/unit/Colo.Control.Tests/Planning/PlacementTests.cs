@@ -29,7 +29,7 @@ public sealed class PlacementTests
     }
 
     [Fact]
-    public void Nodes_of_one_domain_alone_are_told_which()
+    public void Nodes_of_one_domain_are_named_in_the_error()
     {
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
@@ -66,7 +66,7 @@ public sealed class PlacementTests
                 "node-007, node-008, node-009 and 190 more: cordoned");
 
     [Fact]
-    public void Preferences_are_followed_where_they_can_be()
+    public void Preferences_are_followed_if_they_can_be()
     {
         NodeFacts[] nodes = [Node("a"), Node("b"), Node("c", primaries: 30)];
         ReplicatedVolumeSpec spec = Spec(p => p with { PrimaryNode = "c", SecondaryNode = "b" });
@@ -95,7 +95,7 @@ public sealed class PlacementTests
         Refusal(Spec(p => p with { PrimaryNode = "z" }), Node("a"), Node("b")).ShouldBe("placement.primaryNode: 'z' is not one of a, b");
 
     [Fact]
-    public void Load_is_balanced_and_zones_differ_where_they_can()
+    public void Load_is_balanced_and_zones_differ_if_they_can()
     {
         NodeFacts Zoned(string name, string zone, int primaries = 0) => Node(name, primaries: primaries) with
         {

@@ -46,7 +46,7 @@ public sealed class PlannedSwitchoverTests
     }
 
     [Fact]
-    public void A_primaryNode_that_holds_no_copy_is_told()
+    public void A_primaryNode_that_holds_no_copy_is_reported()
     {
         VolumePlan plan = Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-z", before: "");
 

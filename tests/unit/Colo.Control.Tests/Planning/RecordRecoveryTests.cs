@@ -10,7 +10,7 @@ public sealed class RecordRecoveryTests
     private static readonly ObservedReplica Secondary = Given.Secondary() with { RecordId = "r1", RecordRevision = 9, HighestTerm = 7 };
 
     [Fact]
-    public void A_lost_record_is_rebuilt_above_the_highest_revision_and_never_created_anew()
+    public void A_lost_record_is_rebuilt_above_the_highest_revision_and_never_recreated()
     {
         VolumePlan plan = Given.Plan(null, Primary, Secondary);
 
@@ -80,7 +80,7 @@ public sealed class RecordRecoveryTests
     }
 
     [Fact]
-    public void A_person_who_accepts_the_loss_gets_the_newest_copy_that_answers_under_a_term_above_all()
+    public void A_user_who_accepts_the_loss_gets_the_newest_copy_that_answers_under_a_term_above_all()
     {
         VolumeIntent forced = VolumeIntent.None with { Failover = new FailoverRequest(3, null, Given.Uid, AcceptDataLoss: true) };
         VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Secondary, intent: forced) with { HighestRevision = 12 };
@@ -120,7 +120,7 @@ public sealed class RecordRecoveryTests
     }
 
     [Fact]
-    public void A_restored_old_record_promotes_nobody()
+    public void A_restored_old_record_promotes_no_replica()
     {
         VolumeRecord old = Given.Record() with { RecordId = "r1", Revision = 10 };
 

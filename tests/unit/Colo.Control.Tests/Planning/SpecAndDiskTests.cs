@@ -42,7 +42,7 @@ public sealed class SpecAndDiskTests
     [Theory]
     [InlineData(2048)]
     [InlineData(512)]
-    public void Another_size_than_the_disks_is_reported_and_the_volume_goes_on(long diskMebibytes)
+    public void Another_size_than_the_disks_is_reported_and_the_volume_continues(long diskMebibytes)
     {
         ByteQuantity size = ByteQuantity.FromMebibytes(diskMebibytes);
         VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { SizeBytes = size.Bytes }, Given.Secondary());
@@ -104,7 +104,7 @@ public sealed class SpecAndDiskTests
     }
 
     [Fact]
-    public void A_faulted_primary_that_nobody_may_replace_is_opened_again_once_its_pool_is_well()
+    public void A_faulted_primary_without_a_successor_is_opened_again_once_its_pool_is_well()
     {
         ObservedReplica faulted = Given.Primary(stage: ReplicaState.Faulted) with { Error = "a flush failed" };
         VolumeRecord alone = Given.Record(SecondaryState.Stale);

@@ -44,7 +44,7 @@ public sealed class StartOrderTests
     }
 
     [Fact]
-    public void A_primary_that_the_record_says_holds_data_is_never_created_anew()
+    public void A_primary_that_the_record_says_holds_data_is_never_recreated()
     {
         VolumePlan first = Given.Plan(Given.Record(SecondaryState.Syncing, 1), Given.Empty("node-a"), Given.Empty("node-b"));
         VolumePlan later = Given.Plan(Given.Record(SecondaryState.Stale, 2), Given.Empty("node-a"), Given.Empty("node-b"));
