@@ -66,7 +66,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
     {
         TaskCompletionSource own = new(TaskCreationOptions.RunContinuationsAsynchronously);
         using CancellationTokenSource timeout = CancellationTokenSource.CreateLinkedTokenSource(token);
-        timeout.CancelAfter(CallBound);
+        timeout.CancelAfter(CallTimeout);
         try
         {
             while (turns.GetOrAdd(path, own) is var current && current != own)
