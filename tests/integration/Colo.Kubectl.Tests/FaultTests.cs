@@ -42,7 +42,7 @@ public sealed class FaultTests(ColoCluster cluster)
 
         ShouldBe(await here.RunAsync("status", "twice", "-A"), 2, $"coloctl: there are volumes named 'twice' in the namespaces {names}: choose one with -n");
         ShouldBe(await here.RunAsync("checkpoint", "twice"), 2,
-            $"coloctl: no volume 'twice' in namespace '{here.Namespace}'; there are such in the namespaces {names}: choose one with -n");
+            $"coloctl: no volume 'twice' in namespace '{here.Namespace}'; it exists in the namespaces {names}: choose one with -n");
         (await here.RunAsync("status", "-A", "-n", "x")).Error.ShouldContain("exclude each other");
     }
 
