@@ -70,6 +70,7 @@ internal static class RawFileOpener
             }
 
             afterLock(descriptor);
+            options.SlowFlush?.Recover(descriptor);
             return new RawFile(descriptor, Probe(descriptor, fullPath, options), options.MaxWorkers, options.SlowFlush);
         }
         catch

@@ -14,6 +14,19 @@ public sealed class SlowFlushNote(string path)
     private readonly Lock gate = new();
     private int slow;
 
+    /// <summary>
+    /// If a former process left the file, drops the disk's page cache and deletes the file. Pages whose writeback failed look clean. A
+    /// resync would copy them, although no flush ever writes them to this disk.
+    /// </summary>
+    internal void Recover(FileDescriptor disk)
+    {
+        if (File.Exists(path))
+        {
+            disk.DropCache();
+            File.Delete(path);
+        }
+    }
+
     internal Flush Begin() => new(this);
 
     private void Change(int by)

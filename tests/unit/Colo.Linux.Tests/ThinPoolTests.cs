@@ -75,6 +75,25 @@ public sealed class ThinPoolTests : IAsyncLifetime
         read.AsSpan().SequenceEqual(content).ShouldBeTrue("the content after it was read from the disk again");
     }
 
+    [Fact]
+    public async Task Pages_that_a_dead_process_failed_to_flush_are_not_read_from_the_cache()
+    {
+        string disk = Path.Combine(Pool, "disk.raw"), marker = directory.File("flush.slow");
+        await RawFile.Create(disk, Block).DisposeAsync();
+        await Tool.RunAsync("sync", "--file-system", disk);
+        await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
+        (await Tool.RunAsync("dd", "if=/dev/urandom", $"of={disk}", "bs=1M", "count=1", "conv=notrunc,fdatasync")).ExitCode.ShouldBe(1);
+        Assert.SkipWhen(File.ReadAllBytes(disk).All(b => b == 0), "the kernel has already evicted the pages");
+        File.WriteAllBytes(marker, []);
+
+        await using RawFile file = RawFile.Open(disk, new() { SlowFlush = new(marker) });
+
+        byte[] read = new byte[Block];
+        (await file.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
+        read.All(b => b == 0).ShouldBeTrue("only zeroes are on the disk");
+        File.Exists(marker).ShouldBeFalse();
+    }
+
     private async Task<BlockStatus> WriteAndFlushAsync(byte[] content)
     {
         await using RawFile file = RawFile.Open(Path.Combine(Pool, "disk.raw"));

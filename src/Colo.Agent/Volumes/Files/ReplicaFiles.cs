@@ -168,12 +168,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         // An older version left the directory readable for other users.
         PrivateDirectory.Close(Directory);
 
-        // CacheLife has seen the marker of the former process, and the result is stored by now.
-        if (File.Exists(SlowFlush))
-        {
-            File.Delete(SlowFlush);
-        }
-
+        // This deletes the marker of the former process. CacheLife has seen it, and the result is stored by now.
         RawFile disk = RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) });
         if (disk.LengthBytes == spec.SizeBytes)
         {
