@@ -48,7 +48,15 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk, parts.Mutant);
     }
 
-    public string CacheLife(StoredReplica last) => parts.Mutant.SeesRemounts ? Machine.CacheLife : $"{Machine.Boot}/0";
+    public string CacheLife(StoredReplica last)
+    {
+        if (!parts.Process.IsDead)
+        {
+            Machine.ReopenDisk();
+        }
+
+        return parts.Mutant.SeesRemounts ? Machine.CacheLife : $"{Machine.Boot}/0";
+    }
 
     public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log)
     {

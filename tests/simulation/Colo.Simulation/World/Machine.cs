@@ -32,11 +32,11 @@ internal sealed class Machine(string node)
 
     public long Boot { get; private set; } = 1;
 
-    /// <summary>How often the pool was unmounted under an open replica, and mounted again.</summary>
-    public long Remounts { get; private set; }
+    /// <summary>How often the page cache was lost while the machine kept running.</summary>
+    public long CacheLosses { get; private set; }
 
     /// <summary>Changes whenever unflushed writes may have been lost.</summary>
-    public string CacheLife => $"{Boot}/{Remounts}";
+    public string CacheLife => $"{Boot}/{CacheLosses}";
 
     public DeleteRequest? LastDelete { get; set; }
 
@@ -75,9 +75,19 @@ internal sealed class Machine(string node)
     /// <summary>Loses unflushed writes, as when the device disappears briefly. The machine keeps its memory.</summary>
     public void Remount(Dice dice)
     {
-        Remounts++;
+        CacheLosses++;
         HasLostWrites |= Medium?.LosePower(dice) > 0;
         Lineage?.LosePower(dice);
+    }
+
+    /// <summary>If a flush has failed, the agent drops the disk's page cache and continues as after a power loss.</summary>
+    public void ReopenDisk()
+    {
+        if (Medium is { HasFailedFlush: true })
+        {
+            CacheLosses++;
+            HasLostWrites |= Medium.DropCache();
+        }
     }
 
     /// <summary>Removes the pool's files. The buffers stay, because they are in memory.</summary>

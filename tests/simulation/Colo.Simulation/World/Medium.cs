@@ -51,6 +51,9 @@ internal sealed class Medium
     /// <summary>Number of sector writes so far.</summary>
     public long Writes { get; private set; }
 
+    /// <summary>A flush has failed since the page cache was last dropped.</summary>
+    public bool HasFailedFlush { get; private set; }
+
     public ReadOnlySpan<byte> Content => cache;
 
     /// <summary>The content in the page cache.</summary>
@@ -151,10 +154,28 @@ internal sealed class Medium
     /// <summary>Marks sectors clean without writing them, as Linux does after a failed writeback.</summary>
     public void MarkClean(IReadOnlyList<int> sectors)
     {
+        HasFailedFlush = true;
         foreach (int sector in sectors)
         {
             dirty[sector] = false;
         }
+    }
+
+    /// <summary>Evicts the clean pages. Returns true if a sector loses content, because its writeback had failed.</summary>
+    public bool DropCache()
+    {
+        bool hasLost = false;
+        for (int sector = 0; sector < dirty.Length; sector++)
+        {
+            if (!dirty[sector] && !Sector(sector).SequenceEqual(StableSector(sector)))
+            {
+                StableSector(sector).CopyTo(Sector(cache, sector));
+                hasLost = true;
+            }
+        }
+
+        HasFailedFlush = false;
+        return hasLost;
     }
 
     /// <returns>Number of sectors that lost their newest content.</returns>
@@ -185,6 +206,7 @@ internal sealed class Medium
         }
 
         Array.Clear(dirty);
+        HasFailedFlush = false;
         return lost;
     }
 
