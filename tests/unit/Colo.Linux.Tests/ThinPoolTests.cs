@@ -89,8 +89,10 @@ public sealed class ThinPoolTests : IAsyncLifetime
         await using RawFile file = RawFile.Open(disk, new() { SlowFlush = new(marker) });
 
         byte[] read = new byte[Block];
-        (await file.ReadAsync(0, read)).ShouldBe(BlockStatus.Ok);
-        read.All(b => b == 0).ShouldBeTrue("only zeroes are on the disk");
+
+        // The kernel may fail a read of blocks that never reached the device.
+        (await file.ReadAsync(0, read)).ShouldBeOneOf(BlockStatus.Ok, BlockStatus.IoError);
+        read.All(b => b == 0).ShouldBeTrue("the lost data must not be returned");
         File.Exists(marker).ShouldBeFalse();
     }
 
