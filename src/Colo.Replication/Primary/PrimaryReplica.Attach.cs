@@ -42,7 +42,9 @@ public sealed partial class PrimaryReplica
     {
         await CheckTermAsync(term);
         await Confirmed.WaitAsync(token);
-        await DegradeAndWaitAsync("the secondary was detached", token);
+        const string Reason = "the secondary was detached";
+        await StopWaitingAsync(Reason, BlockStatus.Ok, token);
+        await DegradeAndWaitAsync(Reason, token);
     }
 
     private async Task<bool> AttachOneAsync(IReplicationLink link, AttachMode mode, CancellationToken token)

@@ -59,10 +59,32 @@ public sealed partial class PrimaryReplica
         tasks.Own(Task.Run(() => DegradeAsync(reason, mayHaveLostWrites, allowTakeover)));
     }
 
+    /// <summary>
+    /// The only way from Waiting to Degraded. It never runs during an attach, which decides what to copy on the premise that nothing was
+    /// written since the restart.
+    /// </summary>
+    private async Task StopWaitingAsync(string reason, BlockStatus status, CancellationToken token)
+    {
+        if (serve.State != ServeState.Waiting)
+        {
+            return;
+        }
+
+        await calls.WaitAsync(token);
+        try
+        {
+            Degrade(reason, status, [ServeState.Waiting]);
+        }
+        finally
+        {
+            calls.Release();
+        }
+    }
+
     /// <summary>Degrades on request, and returns when the state is Degraded.</summary>
     private async Task DegradeAndWaitAsync(string reason, CancellationToken token)
     {
-        Degrade(reason, BlockStatus.Ok, [ServeState.Replicating, ServeState.Waiting]);
+        Degrade(reason, BlockStatus.Ok, [ServeState.Replicating]);
         while (true)
         {
             Task changed = serve.Changed;

@@ -45,9 +45,17 @@ public sealed partial class PrimaryReplica
     /// <summary>
     /// Writes the secondary's content to the local disk. The caller must have entered the gate before it read that content.
     /// </summary>
-    /// <returns>False if the disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
+    /// <returns>False if a disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
     private async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
+        // After a failed writeback the secondary returns older content, and only a flush reveals that.
+        BlockStatus flushed = quorum.Remote is { } remote ? await FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
+        if (flushed != BlockStatus.Ok)
+        {
+            ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
+            return false;
+        }
+
         bool entered = repairWrites.TryEnter();
         try
         {

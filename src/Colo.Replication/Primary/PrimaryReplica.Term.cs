@@ -33,8 +33,7 @@ public sealed partial class PrimaryReplica
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
             await WaitForTakeoverAsync(ServeState.Waiting);
-            Degrade(
-                $"the secondary was not attached within {options.AttachTimeout}", BlockStatus.Shutdown, [ServeState.Waiting]);
+            await StopWaitingAsync($"the secondary was not attached within {options.AttachTimeout}", BlockStatus.Shutdown, tasks.Closing);
         }
     }
 

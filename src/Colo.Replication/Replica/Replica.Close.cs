@@ -72,10 +72,17 @@ public sealed partial class Replica
         bool? clean = closed is not null ? await closed.CloseAsync(drain)
             : secondary is { } target ? await target.CloseAsync(drain)
             : null;
+
+        // Only a primary has settled its activity log. That of a former primary says where it differs, until a new primary has read it.
+        if (clean == true && closed is not null)
+        {
+            clean = await TryClearActivityLogAsync();
+        }
+
         lostWrites |= LostFlush is not null;
         bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
         (primary, secondary) = (null, null);
-        await CloseLineageAsync(clean == true);
+        await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)
         {
             try
@@ -94,21 +101,25 @@ public sealed partial class Replica
         }
     }
 
+    private async Task<bool> TryClearActivityLogAsync()
+    {
+        try
+        {
+            await lineage!.CloseCleanAsync();
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Call this after closing the role, which writes to the lineage.</summary>
-    private async Task CloseLineageAsync(bool isClean)
+    private async Task CloseLineageAsync()
     {
         if (lineageFiles is not { } store)
         {
             return;
-        }
-
-        try
-        {
-            await (isClean ? lineage!.CloseCleanAsync() : ValueTask.CompletedTask);
-        }
-        catch (IOException)
-        {
-            // The extents stay in the activity log, so the next process compares them.
         }
 
         (lineageFiles, lineage) = (null, null);

@@ -89,7 +89,7 @@ public sealed partial class Replica
     /// </summary>
     private async Task<ReplicaLineage> OpenLineageAsync()
     {
-        await CloseLineageAsync(isClean: false);
+        await CloseLineageAsync();
         StoredReplica known = metadata.Current;
         IReplicaLineageFiles store = await files.OpenLineageAsync(known.Spec.SizeBytes);
         try

@@ -55,8 +55,10 @@ public class ResyncTests
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 
-    [Fact]
-    public async Task After_a_failover_the_killed_primary_rejoins_without_a_full_copy_and_is_equal()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_failover_the_former_primary_rejoins_without_a_full_copy_and_is_equal(bool restartsAsSecondary)
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "rejoin");
@@ -65,15 +67,21 @@ public class ResyncTests
         await pair.A.StartAsync();
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)) is { Connected: true, Suspended: false }, "a is back");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x42, "8M", "1M");
-        await pair.A.KillAsync();
+        await (restartsAsSecondary ? Task.CompletedTask : pair.A.KillAsync());
 
         // A write that never reached the secondary. It was not acknowledged, and its extent is in the activity log.
         await WriteBehindAsync(pair.A.DiskPath(uid), (8 << 20) + 65536, 0x99);
         long term = pair.RecordTakeover(uid);
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true });
         await Guest.WriteAsync(pair.B.GuestUri(uid), 0x43, "100M", "64k");
-        await pair.A.StartAsync();
+        await (restartsAsSecondary ? Task.CompletedTask : pair.A.StartAsync());
         await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
+        if (restartsAsSecondary)
+        {
+            await pair.A.TerminateAsync();
+            await pair.A.StartAsync();
+        }
+
         ResyncOutcome resync = await RejoinAsync(pair, pair.B, pair.A, uid, term, pair.PeerA);
         resync.Mode.ShouldBe("Bitmap");
         resync.CopiedBytes.ShouldBeLessThanOrEqualTo((4 << 20) + 65536, "the extent that the dead primary was writing to, and what the new one wrote");

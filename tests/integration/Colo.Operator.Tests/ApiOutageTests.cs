@@ -22,7 +22,7 @@ public sealed class ApiOutageTests
             await cluster.PhaseAsync("v", "Protected");
             string secondary = (await cluster.StatusAsync("v", "currentSecondary"))!;
             string uri = (await cluster.StatusAsync("v", "endpoint.uri"))!;
-            await using GuestWriter guest = GuestWriter.Start(uri);
+            await using GuestWriter guest = GuestWriter.Start(uri, new() { ThinkTime = TimeSpan.FromMilliseconds(5) });
             await guest.WaitForWritesAsync(100, "a guest writes");
 
             await server.StopAsync();

@@ -76,11 +76,13 @@ public sealed class ReplicaFiles : IReplicaFiles
     /// <summary>Kept in tmpfs, so that it can be written while the disk hangs.</summary>
     private string SlowFlush => Path.Combine(Buffer(BufferMedium.Memory), SlowFlushFileName);
 
+    private string SlowMapFlush => Path.Combine(Buffer(BufferMedium.Memory), "map-" + SlowFlushFileName);
+
     public string CacheLife(StoredReplica last)
     {
         bool wasMarked = CacheMark.Renew(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
-            && (last.Clean || (wasMarked && !File.Exists(SlowFlush)));
+            && (last.Clean || (wasMarked && !File.Exists(SlowFlush) && !File.Exists(SlowMapFlush)));
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
     }
 
@@ -136,7 +138,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         }
     }
 
-    public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) => await LineageStore.OpenAsync(Directory, sizeBytes);
+    public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>
+        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) });
 
     public string SetAside()
     {

@@ -50,9 +50,9 @@ internal sealed class LineageMapFile : IAsyncDisposable
     public int DamagedSectors { get; private set; }
 
     /// <exception cref="StateFileException">The file is damaged, of a newer version, or for another disk.</exception>
-    public static async Task<LineageMapFile> OpenAsync(string path, long diskBytes)
+    public static async Task<LineageMapFile> OpenAsync(string path, long diskBytes, RawFileOptions? options)
     {
-        LineageMapFile map = new(RawFile.Open(path), path, diskBytes);
+        LineageMapFile map = new(RawFile.Open(path, options), path, diskBytes);
         try
         {
             if (await map.IsCurrentAsync(diskBytes))
@@ -65,7 +65,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
             byte[] bits = new byte[map.mapBytes];
             map.Require(await map.file.ReadAsync(MapAt, bits), "reading the map");
             await map.DisposeAsync();
-            return await CreateAsync(path, diskBytes, map.Sequence, extents, bits);
+            return await CreateAsync(path, diskBytes, map.Sequence, extents, bits, options);
         }
         catch
         {
@@ -75,8 +75,8 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     /// <summary>Creates an empty file, atomically and durably. Its activity log continues after the given sequence number.</summary>
-    public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence) =>
-        CreateAsync(path, diskBytes, sequence, [], bits: null);
+    public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence, RawFileOptions? options) =>
+        CreateAsync(path, diskBytes, sequence, [], bits: null, options);
 
     public Task<IReadOnlyList<int>> ReadActivityAsync() => ReadActivityAsync(mayBeBlank: false);
 
@@ -182,11 +182,12 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     private static async Task<LineageMapFile> CreateAsync(
-        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits)
+        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits, RawFileOptions? options)
     {
         string unfinished = path + ".new";
         File.Delete(unfinished);
-        LineageMapFile made = new(RawFile.Create(unfinished, LengthFor(diskBytes)), path, diskBytes) { Sequence = sequence };
+        RawFile file = RawFile.Create(unfinished, LengthFor(diskBytes), options: options);
+        LineageMapFile made = new(file, path, diskBytes) { Sequence = sequence };
         try
         {
             made.Require(await made.file.WriteAsync(0, Header(diskBytes)), "writing its header");

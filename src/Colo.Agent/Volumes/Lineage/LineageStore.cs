@@ -38,7 +38,7 @@ public sealed class LineageStore : IReplicaLineageFiles
 
     /// <exception cref="StateFileException">A file is damaged or unreadable.</exception>
     /// <exception cref="IOException">A file cannot be created or opened.</exception>
-    public static async Task<LineageStore> OpenAsync(string directory, long diskBytes)
+    public static async Task<LineageStore> OpenAsync(string directory, long diskBytes, RawFileOptions? mapOptions = null)
     {
         string path = Path.Combine(directory, MapName);
 
@@ -56,8 +56,8 @@ public sealed class LineageStore : IReplicaLineageFiles
 
             bool isThere = File.Exists(path);
             LineageMapFile map = isThere
-                ? await LineageMapFile.OpenAsync(path, diskBytes)
-                : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity);
+                ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
+                : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
 
             return new(state, map, guard, hasLostMap: hasRecord && !isThere);
         }

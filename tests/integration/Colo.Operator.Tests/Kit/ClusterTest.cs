@@ -37,7 +37,12 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     /// <summary>Starts a guest that follows volume v from node to node.</summary>
     protected GuestWriter StartGuest() => GuestWriter.Start(
         async () => await Cluster.StatusAsync("v", "endpoint.uri") is { } uri ? NbdEndpoint.Parse(uri) : null,
-        new() { RequestTimeout = TimeSpan.FromSeconds(20), HandshakeTimeout = TimeSpan.FromSeconds(2) });
+        new()
+        {
+            RequestTimeout = TimeSpan.FromSeconds(20),
+            HandshakeTimeout = TimeSpan.FromSeconds(2),
+            ThinkTime = TimeSpan.FromMilliseconds(20),
+        });
 
     protected static void Say(string text) => TestContext.Current.TestOutputHelper?.WriteLine(text);
 

@@ -46,14 +46,15 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
 
     public ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => new(Peer?.ReportLineage());
 
-    public ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
+    public async ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
     {
         lock (Log)
         {
             Log.Add("announce");
         }
 
-        return Peer!.AnnounceAsync(announcement);
+        await (Gate?.Invoke("announce", 0) ?? Task.CompletedTask);
+        await Peer!.AnnounceAsync(announcement);
     }
 
     /// <summary>The checksums that the secondary offers. Null if it offers none.</summary>
