@@ -152,7 +152,13 @@ public sealed partial class PrimaryReplica
         if (flushed != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, flushed, $"the final flush of the resync failed: {flushed}");
-            Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating], allowTakeover: true);
+
+            // After a recopy the secondary has the only good copy, so it stays attached and InSync.
+            if (secondary.Mode != AttachMode.Recopy)
+            {
+                Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
+            }
+
             return false;
         }
 

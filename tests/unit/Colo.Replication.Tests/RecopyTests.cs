@@ -39,6 +39,18 @@ public sealed class RecopyTests
         pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
     }
 
+    [Fact]
+    public async Task A_primary_whose_own_flush_fails_keeps_the_secondary_attached()
+    {
+        await using LineagePair pair = await RestartedAfterWriteAsync();
+        pair.A.Disk.Fault = (op, _) => op == "flush" ? BlockStatus.IoError : BlockStatus.Ok;
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+
+        (await pair.A.Primary.ResyncCompletion).ShouldBeFalse();
+        pair.A.Primary.ServeState.ShouldBe(ServeState.Replicating);
+    }
+
     private static async Task<LineagePair> RestartedAfterWriteAsync()
     {
         LineagePair pair = await LineagePair.RunningAsync();
