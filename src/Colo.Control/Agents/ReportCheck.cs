@@ -21,6 +21,12 @@ internal static class ReportCheck
     /// <summary>The largest volume. The sizes of all volumes that an agent can report add up without overflow.</summary>
     public const long MaxVolumeBytes = 64L << 40;
 
+    /// <summary>
+    /// The agent repeats these limits from the spec, and the control plane only compares them. If a large value were rejected, a tenant
+    /// could make an honest agent count as unreachable.
+    /// </summary>
+    private static readonly string[] SpecLimits = ["resync_max_bytes_per_second", "max_bytes_per_second", "buffer_limit_bytes"];
+
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
     /// <summary>Cuts the texts of a report.</summary>
@@ -48,6 +54,8 @@ internal static class ReportCheck
             {
                 case string text when Cut(text) is var cut && !ReferenceEquals(cut, text):
                     field.Accessor.SetValue(report, cut);
+                    break;
+                case long and >= 0 when SpecLimits.Contains(field.Name, StringComparer.Ordinal):
                     break;
                 case long number and (< 0 or > MaxNumber):
                     throw Impossible(field, number);

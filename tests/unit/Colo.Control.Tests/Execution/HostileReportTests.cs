@@ -15,6 +15,15 @@ public sealed class HostileReportTests
     }
 
     [Fact]
+    public void No_limit_in_a_tenants_spec_makes_the_report_of_its_node_invalid() => Should.NotThrow(() => ReportCheck.Require(
+        new VolumeStatus
+        {
+            ResyncMaxBytesPerSecond = long.MaxValue,
+            BufferLimitBytes = long.MaxValue,
+            Verify = new() { MaxBytesPerSecond = long.MaxValue },
+        }));
+
+    [Fact]
     public void A_resync_that_would_never_end_has_no_estimate() =>
         VolumeStatusBuilder.Resync(new() { TotalBytes = 1L << 46, BytesPerSecond = 1 }).EstimatedFinish.ShouldBeNull();
 
