@@ -53,6 +53,9 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Agents[primary].KillAsync();
         Cluster.Agents[secondary].Launch();
         await Cluster.PhaseAsync("v", "Faulted");
+        await Testing.Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("v", "message"))!.Contains("complete older copy", StringComparison.Ordinal),
+            "the operator sees the stale copy");
 
         string term = (await Cluster.StatusAsync("v", "term"))!;
         await Cluster.AnnotateAsync("v", $"colo.dev/failover={term}");
