@@ -92,7 +92,7 @@ public static class OperatorHost
         services.AddSingleton(Prometheus.Metrics.DefaultRegistry);
         services.AddSingleton<VolumeMetrics>();
         services.AddSingleton<VolumeSessions>();
-        services.AddSingleton<FinalizerManager>();
+        services.AddSingleton<FinalizerUpdater>();
         services.AddSingleton<StatusPublisher>();
         services.AddSingleton<RequestHandler>();
         services.AddSingleton<IGuestQuiesce, KubeVirtQuiesce>();

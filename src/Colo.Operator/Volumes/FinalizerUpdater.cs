@@ -11,7 +11,7 @@ namespace Colo.Operator.Volumes;
 /// Adds a node's finalizer before the first call to its agent. Removes it when the replica is deleted, or when the deletion's grace period
 /// ends. Finalizers of other controllers are ignored.
 /// </summary>
-internal sealed class FinalizerManager(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<FinalizerManager> log)
+internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events, TimeProvider time, ILogger<FinalizerUpdater> log)
 {
     private readonly FinalizerPatcher<ReplicatedVolume> patcher = new(api, ResourceVolumes.Type, time);
 

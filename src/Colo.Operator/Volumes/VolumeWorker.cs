@@ -16,7 +16,7 @@ internal sealed class VolumeWorker(
     NodeInventory nodes,
     VolumeSessions sessions,
     StatusPublisher publisher,
-    FinalizerManager finalizers,
+    FinalizerUpdater finalizers,
     RequestHandler requestHandler,
     QuiescedCheckpoint quiesce,
     EventReporter reporter,
