@@ -14,6 +14,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     private static readonly string[] MustBeExercised =
     [
         .. Enum.GetNames<Faults.FaultKind>().Select(kind => $"fault:{kind}"),
+        .. Faults.Schedule.Triggers,
         "state:primary None->Running",
         "state:secondary None->Running", "state:secondary Running->Done", "state:secondary Running->Failover",
         "state:secondary Failover->Done",
@@ -26,7 +27,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "situation:SecondaryUnprepared", "situation:SecondaryStopped", "situation:Unattached", "situation:Syncing", "situation:LinkBroken",
         "situation:Protected",
         "error:1 PrimaryDisk", "error:2 Forward", "error:3 Backup", "error:4 SecondaryDisk", "error:6 MakeEmpty",
-        "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Interrupted", "event:Opened Secondary to be filled anew",
+        "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Interrupted", "event:Opened Secondary waiting for a resync",
         "event:Promoted LatestWrite",
         "event:Promoted LastCheckpoint", "check:view", "check:equal", "end:protected",
         "check:5 acknowledged while degraded", "check:5 acknowledged by both", "check:6 cleared", "check:6 map ended",

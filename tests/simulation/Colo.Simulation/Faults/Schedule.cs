@@ -23,10 +23,11 @@ internal static class Schedule
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
 
-    private static readonly string[] Triggers =
+    /// <summary>Coverage events that trigger faults. A test requires that each one occurs.</summary>
+    internal static readonly string[] Triggers =
     [
         "event:secondary checkpoint", "event:Attached Full", "event:Attached Recopy", "event:ResyncEnded Full Completed",
-        "event:Opened Secondary to be filled anew",
+        "event:Opened Secondary waiting for a resync",
         "event:Attached Bitmap", "serve:Replicating->Suspended", "serve:Suspended->Degraded", "serve:Confirming->Waiting",
         "action:ReplaceRecord",
         "state:secondary Running->Done", "state:secondary Running->Failover", "situation:TakingOver", "action:AttachSecondary",
