@@ -8,7 +8,7 @@
 #   docker buildx imagetools inspect mcr.microsoft.com/dotnet/sdk:10.0 --format '{{.Manifest.Digest}}'
 #   docker build --build-arg SDK_IMAGE=mcr.microsoft.com/dotnet/sdk@sha256:... --build-arg RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet@sha256:... ...
 #
-# Where no registry is at hand, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say):
+# Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say):
 #
 #   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
 #

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes what is derived, so that nothing is said twice: the chart's copy of the CRD (from crds/), and the manifests under config/ (from
-# the chart, with its defaults, but with certificates from Secrets that somebody else makes). A test fails where they differ.
+# the chart, with its defaults, but with certificates from externally managed Secrets). A test fails if they differ.
 #
 #   eng/manifests.sh [ROOT]     ROOT: the repository to write into (default: this one)
 set -euo pipefail

@@ -1,8 +1,8 @@
 namespace Colo.Cli;
 
 /// <summary>
-/// Under which name this process was started. One executable serves as coloctl and, by a link named kubectl-colo in PATH, as
-/// `kubectl colo`; kubectl asks a program named kubectl_complete-colo for completions.
+/// The name that this process was started with. One executable serves as coloctl and, by a link named kubectl-colo in PATH, as `kubectl
+/// colo`; kubectl asks a program named kubectl_complete-colo for completions.
 /// </summary>
 internal static class CalledAs
 {
@@ -12,10 +12,12 @@ internal static class CalledAs
 
     public static bool PluginCompletion => Program == "kubectl_complete-colo";
 
-    /// <summary>What a person types to call it again.</summary>
+    /// <summary>The command name to show in messages.</summary>
     public static string Command => Plugin || PluginCompletion ? "kubectl colo" : "coloctl";
 
-    /// <summary>As the caller gave it: the runtime's own argument list names the assembly, and /proc/self/exe the link's target.</summary>
+    /// <summary>
+    /// The original argv[0]. The runtime's argument list names the assembly instead, and /proc/self/exe names the link's target.
+    /// </summary>
     private static string FirstArgument()
     {
         string commandLine = File.ReadAllText("/proc/self/cmdline");

@@ -5,16 +5,16 @@ public static class ExitCode
 {
     public const int Ok = 0;
 
-    /// <summary>It was tried and failed, or was refused.</summary>
+    /// <summary>The operation failed or was refused.</summary>
     public const int Failed = 1;
 
     /// <summary>The command line or the manifest is wrong, or names a volume that is not there; nothing was done.</summary>
     public const int Usage = 2;
 
-    /// <summary>Not finished within the time given; it goes on in the background.</summary>
+    /// <summary>The wait timed out. The operation continues in the background.</summary>
     public const int TimedOut = 3;
 
-    /// <summary>Nothing answers: no control loop here, no cluster, no operator in it.</summary>
+    /// <summary>The control loop, the cluster or the operator is unreachable.</summary>
     public const int NotRunning = 4;
 
     /// <summary>verify: the copies differed, and the differences were repaired.</summary>

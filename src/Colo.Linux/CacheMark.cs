@@ -15,7 +15,7 @@ namespace Colo.Linux;
 public static class CacheMark
 {
     /// <summary>Sets the mark.</summary>
-    /// <returns>Whether it was there.</returns>
+    /// <returns>True if the mark existed.</returns>
     /// <exception cref="IOException">The file cannot be opened.</exception>
     public static unsafe bool Renew(string path)
     {

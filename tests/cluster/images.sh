@@ -56,7 +56,7 @@ ensure_base() {
 make_base() {
   local store=$1/store version=$2 container root
   mkdir -p "$store"
-  # What .NET loads: libssl, libstdc++, zlib; no ICU, since the project is built without cultures.
+  # Libraries for .NET: libssl, libstdc++, zlib; no ICU, since the project is built without cultures.
   mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     bookworm "$work/debian.tar" 9>&-

@@ -41,7 +41,7 @@ boot() {
 
 # Connects the node's eth0 to the switch. The MAC address is fixed, so that ARP entries stay valid after a reboot.
 make_cable() {
-  in_switch ip link delete "$cable" 2>/dev/null || true    # of its last life
+  in_switch ip link delete "$cable" 2>/dev/null || true    # left by the previous run
   ip netns delete "$ns" 2>/dev/null || true
   ip netns add "$ns"
   in_switch ip link add "$cable" type veth peer name eth0 address "02:88:00:00:01:0${node#node}" netns "$ns"

@@ -5,7 +5,7 @@ using k8s.KubeConfigModels;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>A cluster as a kubeconfig names it: the client, and the names that messages need. Opening it makes no call.</summary>
+/// <summary>The client for a kubeconfig's cluster, and the names used in messages. Opening it makes no API call.</summary>
 internal sealed class ClusterConnection : IDisposable
 {
     private ClusterConnection(IKubernetes client, string server, string? context, string @namespace, TimeSpan timeout)
@@ -28,10 +28,10 @@ internal sealed class ClusterConnection : IDisposable
     /// <summary>From --namespace, then from the context, then "default".</summary>
     public string Namespace { get; }
 
-    /// <summary>Bound of each call.</summary>
+    /// <summary>Timeout of each call.</summary>
     public TimeSpan Timeout { get; }
 
-    /// <exception cref="CommandException">no kubeconfig, or nothing usable in it.</exception>
+    /// <exception cref="CommandException">The kubeconfig is missing or unusable.</exception>
     public static ClusterConnection Open(string? kubeconfig, string? context, string? @namespace, TimeSpan timeout)
     {
         try
@@ -51,7 +51,7 @@ internal sealed class ClusterConnection : IDisposable
     }
 
     /// <summary>
-    /// As kubectl looks for it: what is named, $KUBECONFIG (several files are one), ~/.kube/config, and the pod's service account last.
+    /// Uses kubectl's search order: the given file, $KUBECONFIG (merged), ~/.kube/config, then the pod's service account.
     /// </summary>
     private static KubernetesClientConfiguration Configuration(string? kubeconfig, string? context)
     {

@@ -4,12 +4,12 @@ using Colo.Contracts;
 namespace Colo.Cli.Cluster;
 
 /// <summary>
-/// What every command on a cluster takes. The same options hang on the root as well, so that `kubectl colo -n vms status` works like
-/// `kubectl colo status -n vms`.
+/// Options of all cluster commands. The root command has them too, so that `kubectl colo -n vms status` works like `kubectl colo status -n
+/// vms`.
 /// </summary>
 internal static class ClusterOptions
 {
-    /// <summary>Reading takes milliseconds; a server that is silent for so long will not answer.</summary>
+    /// <summary>A read takes milliseconds, so waiting longer than this is pointless.</summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>A switchover waits for the secondary to be in sync and for writes under way.</summary>
@@ -75,7 +75,7 @@ internal static class ClusterOptions
         return command;
     }
 
-    /// <exception cref="CommandException">no kubeconfig, or nothing usable in it.</exception>
+    /// <exception cref="CommandException">The kubeconfig is missing or unusable.</exception>
     public static ClusterConnection Connect(this ParseResult parsed, TimeSpan readTimeout) =>
         ClusterConnection.Open(parsed.GetValue(Kubeconfig), parsed.GetValue(Context), parsed.GetValue(Namespace), readTimeout);
 

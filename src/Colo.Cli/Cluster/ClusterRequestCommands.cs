@@ -92,7 +92,7 @@ internal static class ClusterRequestCommands
         return VolumeRequest.FailOver(volume.Readable().Status?.Term ?? 0, uid, recoveryPoint);
     }
 
-    /// <param name="follow">For a request that is fulfilled when something has begun: waits for its end.</param>
+    /// <param name="follow">Waits for completion if the request only starts an operation.</param>
     private static async Task<int> AskAsync(
         ParseResult parsed, Func<ClusterVolume, VolumeRequest> makeRequest, CancellationToken token,
         Func<VolumeClient, ClusterVolume, VolumeRequest, Task<int>>? follow = null)

@@ -19,10 +19,10 @@ internal enum ClusterOutput
 /// <summary>`coloctl status`: lists the volumes, or shows the details of one.</summary>
 internal static class ClusterStatusCommand
 {
-    /// <summary>Ages change without the cluster saying anything.</summary>
+    /// <summary>The displayed ages change even without a watch event.</summary>
     private static readonly TimeSpan Redraw = TimeSpan.FromSeconds(1);
 
-    /// <summary>Between two checks whether an operator runs, while nothing else changes.</summary>
+    /// <summary>Interval between checks for a running operator while nothing else changes.</summary>
     private static readonly TimeSpan CheckOperatorEvery = TimeSpan.FromSeconds(15);
 
     public static Command Create()
@@ -132,7 +132,7 @@ internal static class ClusterStatusCommand
                 isNew = await changed.WaitAsync(drawAges ? Redraw : Timeout.InfiniteTimeSpan, token);
                 while (isNew && changed.Wait(0, token))
                 {
-                    // One picture for all that changed at once.
+                    // Draw one frame for a burst of changes.
                 }
 
                 volumes = informer.Synced.IsCompletedSuccessfully ? VolumeClient.Sorted(informer.List()) : volumes;
@@ -140,7 +140,7 @@ internal static class ClusterStatusCommand
         }
         catch (OperationCanceledException)
         {
-            // Ctrl-C is how this ends.
+            // Ctrl-C is the normal exit.
         }
     }
 

@@ -7,8 +7,8 @@ using Colo.Kubernetes;
 namespace Colo.Cli.Cluster;
 
 /// <summary>
-/// A ReplicatedVolume as the API server gave it, and as we read it. An object that we cannot read (another version's, or written past
-/// the schema) is still listed by name, with the reason.
+/// A ReplicatedVolume in raw and parsed form. An unparsable object (from another version, or violating the schema) is still listed by name,
+/// with the reason.
 /// </summary>
 internal sealed class ClusterVolume
 {
@@ -33,16 +33,16 @@ internal sealed class ClusterVolume
 
     public string Uid => resource.Uid;
 
-    /// <summary>False only where this state is known to be older than <paramref name="other"/>: caches of the server may lag.</summary>
+    /// <summary>False only if this state is known to be older than <paramref name="other"/>: caches of the server may lag.</summary>
     public bool IsAtLeastAsNewAs(ClusterVolume other) =>
         !ulong.TryParse(resource.ResourceVersion, NumberStyles.None, CultureInfo.InvariantCulture, out ulong mine) ||
         !ulong.TryParse(other.resource.ResourceVersion, NumberStyles.None, CultureInfo.InvariantCulture, out ulong others) ||
         mine >= others;
 
-    /// <summary>When it was made, by the API server's clock.</summary>
+    /// <summary>Creation time, by the API server's clock.</summary>
     public DateTimeOffset? Created => resource.Metadata.CreationTimestamp is { } at ? new DateTimeOffset(at.ToUniversalTime()) : null;
 
-    /// <summary>Null where <see cref="Problem"/> says why.</summary>
+    /// <summary>Null if parsing failed. See <see cref="Problem"/>.</summary>
     public ReplicatedVolume? Volume { get; }
 
     public string? Problem { get; }
@@ -52,7 +52,7 @@ internal sealed class ClusterVolume
     public string? Annotation(string key) =>
         resource.Metadata.Annotations is { } all && all.TryGetValue(key, out string? value) ? value : null;
 
-    /// <summary>As the API server holds it, for programs; without managedFields, as kubectl shows it.</summary>
+    /// <summary>The raw object for machine-readable output. Like kubectl, it omits managedFields.</summary>
     public JsonObject Document()
     {
         JsonObject copy = (JsonObject)resource.Value.DeepClone();
@@ -60,7 +60,7 @@ internal sealed class ClusterVolume
         return copy;
     }
 
-    /// <exception cref="CommandException">it cannot be read.</exception>
+    /// <exception cref="CommandException">The object cannot be parsed.</exception>
     public ReplicatedVolume Readable() => Volume ??
         throw new CommandException(
             ExitCode.Failed, $"{Namespace}/{Name} is not a ReplicatedVolume that this version of coloctl reads: {Problem}");

@@ -5,7 +5,7 @@ using Spectre.Console;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>`coloctl events`: what happened to the volumes, the latest last.</summary>
+/// <summary>`coloctl events`: lists the Events of volumes, oldest first.</summary>
 internal static class EventsCommand
 {
     public static Command Create()

@@ -9,10 +9,10 @@ namespace Colo.Cli.Cluster;
 /// <summary>Detects a running operator by reading its Lease twice, which does not depend on the operator's clock.</summary>
 internal sealed class OperatorLease
 {
-    /// <summary>In the operator's own namespace, which we do not know.</summary>
+    /// <summary>The Lease is in the operator's namespace, which coloctl does not know.</summary>
     public const string Name = "colo-operator";
 
-    /// <summary>The clock of this machine and that of the operator's node may differ by so much.</summary>
+    /// <summary>Tolerated clock skew between this machine and the operator's node.</summary>
     private static readonly TimeSpan ClockTolerance = TimeSpan.FromMinutes(1);
 
     private readonly ClusterConnection cluster;
@@ -28,18 +28,18 @@ internal sealed class OperatorLease
     public static async Task<OperatorLease> LookAsync(ClusterConnection cluster, CancellationToken token) =>
         new(cluster, await ReadAsync(cluster, token));
 
-    /// <returns>Whether an operator runs (null: unknown), and a message.</returns>
+    /// <returns>A message, and true if an operator runs (null: unknown).</returns>
     public async Task<(bool? Runs, string Sentence)> EvaluateAsync(CancellationToken token)
     {
         IReadOnlyList<V1Lease>? now = await ReadAsync(cluster, token);
         return Evaluate(first, now, Stopwatch.GetElapsedTime(firstAt));
     }
 
-    /// <summary>What a status must say first if no operator keeps it up to date. Null: an operator runs, or that cannot be known.</summary>
+    /// <summary>A warning that no operator updates the status. Null if an operator runs, or if that is unknown.</summary>
     public static async Task<string?> WarningAsync(ClusterConnection cluster, CancellationToken token) =>
         Warning(await ReadAsync(cluster, token), DateTimeOffset.UtcNow);
 
-    /// <param name="leases">Null: they could not be read. None: there was no operator yet, or it runs without leader election.</param>
+    /// <param name="leases">Null if the read failed. Empty if no operator has run yet, or it runs without leader election.</param>
     /// <param name="now">By the clock of this machine.</param>
     internal static string? Warning(IReadOnlyList<V1Lease>? leases, DateTimeOffset now)
     {
@@ -60,8 +60,8 @@ internal sealed class OperatorLease
             : $"No operator runs. This status is {Age.Span(age)} old. Volumes are served, but none fails over.";
     }
 
-    /// <param name="before">Null: they could not be read.</param>
-    /// <param name="now">Likewise.</param>
+    /// <param name="before">The first read of the Leases. Null if it failed.</param>
+    /// <param name="now">The second read of the Leases. Null if it failed.</param>
     internal static (bool? Runs, string Sentence) Evaluate(IReadOnlyList<V1Lease>? before, IReadOnlyList<V1Lease>? now, TimeSpan between)
     {
         if (before is null || now is null)

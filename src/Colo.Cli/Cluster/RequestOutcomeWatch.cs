@@ -14,7 +14,7 @@ internal enum RequestProgress
     /// <summary>The annotation is gone, but the status has no result yet.</summary>
     Taken,
 
-    /// <summary>Fulfilled, refused or failed: status.lastRequest tells.</summary>
+    /// <summary>The result is in status.lastRequest: fulfilled, refused or failed.</summary>
     Answered,
 
     /// <summary>A later request of the same kind took its place.</summary>
@@ -34,9 +34,9 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
     private long? takenAt;
     private VolumePhase printedPhase = before.Status.Phase;
 
-    /// <param name="asked">The volume as the request left it.</param>
+    /// <param name="asked">The volume just after the request was written.</param>
     /// <returns>Null: the annotation was removed without a result.</returns>
-    /// <exception cref="CommandException">the volume is gone, or another request took the place of this one.</exception>
+    /// <exception cref="CommandException">The volume was deleted, or another request replaced this one.</exception>
     public async Task<RequestStatus?> WaitForResultAsync(ClusterVolume asked, CancellationToken token)
     {
         Informer<JsonObject> informer = client.Follow(before.Namespace, before.Name);
@@ -67,7 +67,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         }
     }
 
-    /// <summary>The next state of the volume (null: gone), or nothing seen within a while.</summary>
+    /// <summary>Waits for the next state of the volume (null: deleted). Seen is false if none arrived in time.</summary>
     private async Task<(bool Seen, ClusterVolume? Volume)> NextAsync(
         ChannelReader<ClusterVolume?> states, Informer<JsonObject> informer, CancellationToken token)
     {
@@ -91,7 +91,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         }
         catch (CommandException)
         {
-            // A server that does not answer now may do so before the time is over.
+            // The server may recover before the timeout.
             return (false, null);
         }
     }

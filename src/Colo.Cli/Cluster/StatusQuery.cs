@@ -11,13 +11,13 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
     /// <summary>Null: all namespaces.</summary>
     public string? Scope => AllNamespaces ? null : Client.Cluster.Namespace;
 
-    /// <returns>Exactly one where one was named.</returns>
-    /// <exception cref="CommandException">it cannot be read, or there is none of that name.</exception>
+    /// <returns>Exactly one volume if a name was given.</returns>
+    /// <exception cref="CommandException">The read failed, or the named volume does not exist.</exception>
     public async Task<IReadOnlyList<ClusterVolume>> ReadAsync(CancellationToken token) => Name is null
         ? await Client.ListAsync(Scope, token)
         : [await VolumeLookup.FindAsync(Client, Name, AllNamespaces, token)];
 
-    /// <returns>Those of the one volume that is shown; null: this person may not see them.</returns>
+    /// <returns>The Events of the displayed volume. Null if the user may not read them.</returns>
     public async Task<IReadOnlyList<ClusterEvent>?> EventsAsync(IReadOnlyList<ClusterVolume> volumes, CancellationToken token)
     {
         if (Name is null || volumes.Count == 0)

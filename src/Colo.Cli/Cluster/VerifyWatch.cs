@@ -4,18 +4,18 @@ using Colo.Cli.Status;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Waits for the end of a comparison that the operator has begun.</summary>
+/// <summary>Waits for a running verify to finish.</summary>
 internal static class VerifyWatch
 {
     private static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The operator writes the status a moment after it has begun. If the agent dies in between, the status never shows this comparison.
+    /// The operator writes the status shortly after the verify starts. If the agent dies in between, the status never shows it.
     /// </summary>
     private static readonly TimeSpan AppearsWithin = TimeSpan.FromSeconds(60);
 
-    /// <param name="limit">Null: wait as long as it runs.</param>
-    /// <exception cref="CommandException">It did not complete, or not within the limit.</exception>
+    /// <param name="limit">Null: no timeout.</param>
+    /// <exception cref="CommandException">The verify did not complete, or timed out.</exception>
     public static async Task<int> UntilEndedAsync(
         VolumeClient client, ClusterVolume volume, string id, TimeSpan? limit, CancellationToken token)
     {

@@ -10,8 +10,9 @@ internal sealed class VolumeClient
 {
     public const string Plural = "replicatedvolumes";
 
-    /// <summary>Read as they are: what is printed for programs is the API server's own document, and one object that we cannot read
-    /// does not hide the others.</summary>
+    /// <summary>
+    /// Uses raw JSON, so that machine-readable output is the API server's own document and one unparsable object does not hide the others.
+    /// </summary>
     private static readonly ResourceType<JsonObject> Type =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
 
@@ -25,13 +26,13 @@ internal sealed class VolumeClient
 
     public ClusterConnection Cluster { get; }
 
-    /// <returns>Null: there is none.</returns>
+    /// <returns>Null if the volume does not exist.</returns>
     public Task<ClusterVolume?> FindAsync(string @namespace, string name, CancellationToken token) =>
         ClusterFault.ExplainedAsync(Cluster, async () =>
         await resources.FindAsync(new ObjectKey(@namespace, name), token) is { } found ? new ClusterVolume(found) : null);
 
-    /// <param name="namespace">Null: all of them.</param>
-    /// <returns>In the order of namespace and name.</returns>
+    /// <param name="namespace">Null: all namespaces.</param>
+    /// <returns>The volumes, sorted by namespace and name.</returns>
     public Task<IReadOnlyList<ClusterVolume>> ListAsync(string? @namespace, CancellationToken token) =>
         ClusterFault.ExplainedAsync(Cluster, async () =>
         Sorted((await resources.ListAsync(new ListOptions { Namespace = @namespace }, token)).Items));
@@ -41,9 +42,9 @@ internal sealed class VolumeClient
         new ClusterVolume(
             await resources.MergePatchAsync(new ObjectKey(volume.Namespace, volume.Name), mergePatch, subresource: null, token)));
 
-    /// <summary>Follows them from list and watch; not running yet.</summary>
-    /// <param name="namespace">Null: all of them.</param>
-    /// <param name="name">Null: all of them.</param>
+    /// <summary>Creates an informer. The caller starts it.</summary>
+    /// <param name="namespace">Null: all namespaces.</param>
+    /// <param name="name">Null: all volumes.</param>
     public Informer<JsonObject> Follow(string? @namespace, string? name) => new(
         Cluster.Client,
         Type,

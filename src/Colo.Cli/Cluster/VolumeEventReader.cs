@@ -4,17 +4,17 @@ using k8s.Models;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>An Event about a volume. One that happened several times is one, with a count.</summary>
+/// <summary>An Event about a volume. Repeats are combined and counted.</summary>
 internal sealed record ClusterEvent(
     DateTimeOffset Time, DateTimeOffset First, int Count, string Type, string Namespace, string Volume, string VolumeUid, string Reason,
     string Message);
 
-/// <summary>Reads the Events about volumes, in the order of time.</summary>
+/// <summary>Reads the Events about volumes, sorted by time.</summary>
 internal static class VolumeEventReader
 {
-    /// <param name="namespace">Null: all of them.</param>
-    /// <param name="name">Null: of all volumes.</param>
-    /// <exception cref="CommandException">they cannot be read.</exception>
+    /// <param name="namespace">Null: all namespaces.</param>
+    /// <param name="name">Null: all volumes.</param>
+    /// <exception cref="CommandException">The Events cannot be read.</exception>
     public static Task<IReadOnlyList<ClusterEvent>> ReadAsync(
         ClusterConnection cluster, string? @namespace, string? name, CancellationToken token) =>
         ClusterFault.ExplainedAsync<IReadOnlyList<ClusterEvent>>(cluster, async () =>
@@ -26,7 +26,7 @@ internal static class VolumeEventReader
             return [.. list.Items.Select(r => Read(r.Value)).OrderBy(e => e.Time)];
         });
 
-    /// <summary>The three generations of Events tell the time in three places.</summary>
+    /// <summary>The three generations of Events store the time in different fields.</summary>
     private static ClusterEvent Read(Corev1Event happened)
     {
         DateTimeOffset made = At(happened.Metadata.CreationTimestamp) ?? DateTimeOffset.UnixEpoch;

@@ -5,7 +5,7 @@ internal static class VolumeLookup
 {
     private const int NamesShown = 20;
 
-    /// <exception cref="CommandException">there is none, or there are several.</exception>
+    /// <exception cref="CommandException">No volume matches, or several do.</exception>
     public static async Task<ClusterVolume> FindAsync(VolumeClient client, string name, bool allNamespaces, CancellationToken token)
     {
         if (name.Length == 0 || name.Contains('/', StringComparison.Ordinal))

@@ -13,7 +13,7 @@ internal static class VolumeNames
     {
         if (context is not TextCompletionContext)
         {
-            // The help asks as well, to list what may be given; it must not wait for a cluster.
+            // Help output also requests completions, and must not wait for a cluster.
             return [];
         }
 

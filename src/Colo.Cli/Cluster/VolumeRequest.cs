@@ -7,13 +7,13 @@ namespace Colo.Cli.Cluster;
 /// <summary>
 /// A request to the operator, as an annotation. The operator writes the result to status.lastRequest and removes the annotation.
 /// </summary>
-/// <param name="Verb">As status.lastRequest names it; the annotation is <c>colo.dev/VERB</c>.</param>
+/// <param name="Verb">The verb in status.lastRequest. The annotation is <c>colo.dev/VERB</c>.</param>
 internal sealed record VolumeRequest(string Verb, string Value)
 {
     private const string AcceptDataLossKey = ReplicatedVolume.Group + "/accept-data-loss";
     private const string RecoveryPointKey = ReplicatedVolume.Group + "/recovery-point";
 
-    /// <summary>The operator lets a request expire that it finds a minute after this time.</summary>
+    /// <summary>A request expires if the operator first sees it a minute or more after this time.</summary>
     private const string RequestedAt = ".requested-at";
 
     public string Key => $"{ReplicatedVolume.Group}/{Verb}";
@@ -21,7 +21,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
     /// <summary>The UID of the volume whose acknowledged writes may be lost; null: none may.</summary>
     public string? AcceptDataLoss { get; init; }
 
-    /// <summary>Of a failover; null: the spec's.</summary>
+    /// <summary>For a failover. Null: use the spec's value.</summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 
     /// <summary>The value only has to differ from that of an earlier request.</summary>
@@ -48,7 +48,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
         };
         if (Verb == "failover")
         {
-            // What was left from an earlier request must not count for this one.
+            // Overwrite options left by an earlier request.
             annotations[AcceptDataLossKey] = AcceptDataLoss;
             annotations[RecoveryPointKey] = RecoveryPoint?.ToString();
         }

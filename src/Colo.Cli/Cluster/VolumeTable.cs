@@ -6,7 +6,7 @@ using Spectre.Console.Rendering;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Many volumes, a line each.</summary>
+/// <summary>Renders one line per volume.</summary>
 internal static class VolumeTable
 {
     private static readonly string[] Columns = ["NAME", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"];

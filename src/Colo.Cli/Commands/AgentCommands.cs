@@ -4,7 +4,7 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>The two agents as processes: list, start, stop, kill; and the logs.</summary>
+/// <summary>Commands that list, start, stop and kill the two agents, and show logs.</summary>
 internal static class AgentCommands
 {
     public static Command List()

@@ -4,7 +4,6 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Options that several commands share.</summary>
 internal static class CommonOptions
 {
     public static readonly Option<DirectoryInfo> Dir = new("--dir")
@@ -38,7 +37,7 @@ internal static class CommonOptions
         },
     };
 
-    /// <summary>An option that is one of an enum's names; the message lists them all, and not the type.</summary>
+    /// <summary>An enum option. Its error message lists the valid names instead of the type.</summary>
     public static Option<T?> Choice<T>(string description, params string[] names)
         where T : struct, Enum => new(names[0], names[1..])
         {

@@ -9,7 +9,7 @@ namespace Colo.Cli.Commands;
 /// </summary>
 internal static class CompletionCommand
 {
-    /// <summary>First argument of the call back; the words after the program's name follow, the one to complete last.</summary>
+    /// <summary>The first argument of a completion callback. The typed words follow, ending with the one to complete.</summary>
     public const string CallBack = "__complete";
 
     /// <summary>kubectl's directive that disables file name completion.</summary>

@@ -3,7 +3,7 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>`coloctl local down`: the control loop first, then the agents, then what they kept.</summary>
+/// <summary>`coloctl local down`: stops the control loop, then the agents, then deletes their data.</summary>
 internal static class DownCommand
 {
     public static Command Create()

@@ -121,7 +121,7 @@ internal static class RequestCommands
         return ExitCode.Ok;
     }
 
-    /// <exception cref="CommandException">It failed, or had no outcome within the time.</exception>
+    /// <exception cref="CommandException">The request failed or timed out.</exception>
     private static async Task<ControlReply> RequireAsync(
         LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
     {

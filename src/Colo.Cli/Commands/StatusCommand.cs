@@ -13,7 +13,6 @@ internal enum OutputFormat
     Yaml,
 }
 
-/// <summary>`coloctl local status`.</summary>
 internal static class StatusCommand
 {
     private const string LoopNotRunning =
@@ -109,8 +108,8 @@ internal static class StatusCommand
         }
     }
 
-    /// <returns>Driven: the control loop answered; else what the records and the agents say.</returns>
-    /// <exception cref="CommandException">nothing is set up, or there is no such volume.</exception>
+    /// <returns>Driven is true if the control loop answered. Otherwise the status comes from the records and the agents.</returns>
+    /// <exception cref="CommandException">The installation or the volume does not exist.</exception>
     private static async Task<(IReadOnlyList<VolumeReport> Reports, bool Driven)> ReadAsync(
         LocalLayout layout, string? volume, CancellationToken token)
     {

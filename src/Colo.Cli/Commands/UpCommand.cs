@@ -7,7 +7,7 @@ using Colo.Control;
 namespace Colo.Cli.Commands;
 
 /// <summary>
-/// `coloctl local up`: two agents, the embedded arbiter, a control loop, and the volumes of the manifests until Protected.
+/// `coloctl local up`: starts two agents, the embedded arbiter and a control loop, then waits until the volumes are Protected.
 /// </summary>
 internal static class UpCommand
 {
@@ -75,7 +75,7 @@ internal static class UpCommand
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
         loop.Start(Environment.ProcessPath!, ["local", "control", "--dir", layout.Root]);
 
-    /// <summary>The agents, and the control loop in place of the former one.</summary>
+    /// <summary>Starts the agents and replaces any running control loop.</summary>
     private static async Task StartAsync(
         LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {
@@ -182,7 +182,7 @@ internal static class UpCommand
         List<AgentProcess> processes = [.. state.Agents.Select(a => new AgentProcess(layout, a))];
         foreach (AgentProcess process in processes.Where(p => hasNewPool && p.Pid is not null))
         {
-            // An agent learns of its pools at its start. One after the other, so that each volume keeps a copy that runs.
+            // An agent reads its pools only at startup. Restart one at a time, so that each volume keeps a running replica.
             Console.Error.WriteLine($"the agent of {process.Node} is started again, because there is a new storage pool");
             await process.StopAsync(token);
             process.Start(binary, state.Pools);

@@ -9,8 +9,8 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
-    /// <returns>The volumes as they then are; null: not within the time.</returns>
-    /// <exception cref="CommandException">no loop runs, or there is no such volume.</exception>
+    /// <returns>The volumes once the condition holds. Null on timeout.</returns>
+    /// <exception cref="CommandException">The control loop is not running, or the volume does not exist.</exception>
     public async Task<IReadOnlyList<VolumeReport>?> UntilAsync(
         string? name, Func<ReplicatedVolumeStatus, bool> wanted, TimeSpan bound, CancellationToken token)
     {

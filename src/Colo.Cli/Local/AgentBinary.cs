@@ -1,6 +1,6 @@
 namespace Colo.Cli.Local;
 
-/// <summary>Finds colo-agent: what COLO_AGENT names, next to coloctl, or in the build output of the same repository.</summary>
+/// <summary>Finds colo-agent through COLO_AGENT, next to coloctl, or in the build output of the same repository.</summary>
 public static class AgentBinary
 {
     public const string Variable = "COLO_AGENT";

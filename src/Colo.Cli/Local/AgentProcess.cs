@@ -4,7 +4,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-/// <summary>One colo-agent of this installation: how it is started, found and stopped.</summary>
+/// <summary>Starts, finds and stops one local colo-agent.</summary>
 public sealed class AgentProcess
 {
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(30);
@@ -47,8 +47,8 @@ public sealed class AgentProcess
         process.Start(binary, arguments);
     }
 
-    /// <summary>Until it answers a Status call.</summary>
-    /// <exception cref="CommandException">it ended, or did not answer in time; with the end of its log.</exception>
+    /// <summary>Waits until the agent answers a Status call.</summary>
+    /// <exception cref="CommandException">The agent exited or timed out. The message includes the end of its log.</exception>
     public async Task WaitUntilAnsweringAsync(CancellationToken token)
     {
         using AgentConnection connection = new("unix:" + layout.AgentSocket(agent.Node));

@@ -12,7 +12,7 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
 
     public string LogFile { get; } = logFile;
 
-    /// <summary>Null: it does not run.</summary>
+    /// <summary>Null if the process is not running.</summary>
     public int? Pid
     {
         get
@@ -63,7 +63,7 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
     }
 
     /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>.</summary>
-    /// <returns>False: it did not run.</returns>
+    /// <returns>False if the process was not running.</returns>
     public async Task<bool> StopAsync(TimeSpan timeout, CancellationToken token)
     {
         if (Pid is not { } pid)

@@ -5,7 +5,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-/// <summary>One line of JSON to the control loop over its unix socket; one line comes back.</summary>
+/// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
 /// <param name="Verb">status, checkpoint, failover, switchover or verify.</param>
 /// <param name="Volume">Its name; null: all (status) or the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
@@ -26,7 +26,7 @@ public sealed record ControlReply(bool Done, string Message)
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
 }
 
-/// <summary>A volume with its status, and what happened to it lately.</summary>
+/// <summary>A volume with its status and recent events.</summary>
 public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<VolumeEvent> Events);
 
 internal static class ControlJson

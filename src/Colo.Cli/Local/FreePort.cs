@@ -3,7 +3,7 @@ using System.Net.Sockets;
 
 namespace Colo.Cli.Local;
 
-/// <summary>Finds loopback ports for the agents, outside the range that the kernel hands out by itself.</summary>
+/// <summary>Finds loopback ports for the agents, outside the kernel's ephemeral range.</summary>
 internal static class FreePort
 {
     private const int First = 21_500;
@@ -12,7 +12,7 @@ internal static class FreePort
     /// <param name="taken">Ports already given to another agent that may not be listening yet.</param>
     public static int Find(ISet<int> taken)
     {
-        // A random start: two installations set up at the same time rarely meet.
+        // Start at a random port, so that concurrent installations rarely collide.
         int start = Random.Shared.Next(First, Last);
         for (int i = 0; i < Last - First; i++)
         {

@@ -1,8 +1,8 @@
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// The one path that a guest is given: a symbolic link to the socket of whichever agent is primary. Replaced by rename, so that a
-/// client that reconnects finds the old or the new primary, never nothing.
+/// The guest's stable path: a symbolic link to the primary's socket. It is replaced by rename, so a reconnecting client always finds the
+/// old or the new primary.
 /// </summary>
 internal static class GuestLink
 {

@@ -2,7 +2,7 @@ using Colo.Linux;
 
 namespace Colo.Cli.Local;
 
-/// <summary>One command at a time sets an installation up or removes it. The kernel frees the lock if its holder dies.</summary>
+/// <summary>Serializes commands that create or remove an installation. The kernel frees the lock if its holder dies.</summary>
 internal static class InstallationLock
 {
     /// <summary>EAGAIN: another process holds the lock.</summary>

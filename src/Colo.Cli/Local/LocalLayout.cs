@@ -26,7 +26,7 @@ public sealed class LocalLayout
 
     public string Root { get; }
 
-    /// <summary>Sockets.</summary>
+    /// <summary>The directory for sockets.</summary>
     public string Run { get; }
 
     public string MemoryBuffers { get; }
@@ -66,7 +66,7 @@ public sealed class LocalLayout
 
     public string AgentSocket(string node) => Path.Combine(Sockets(node), "grpc.sock");
 
-    /// <summary>Not a port: every user of the machine could connect to that, and read and write the disks.</summary>
+    /// <summary>A unix socket, because any local user could connect to a TCP port and read or write the disks.</summary>
     public string ReplicationSocket(string node) => Path.Combine(Sockets(node), "replication.sock");
 
     public string AgentMemoryBuffers(string node) => Path.Combine(MemoryBuffers, node);
@@ -80,14 +80,14 @@ public sealed class LocalLayout
     /// Requires that no other user created one of the directories, or can write to it. Those in /tmp and /dev/shm are gone after a reboot,
     /// and another user could then create them, read the buffers, and answer in place of the control loop.
     /// </summary>
-    /// <exception cref="UnsafeDirectoryException">Another user did, or can.</exception>
+    /// <exception cref="UnsafeDirectoryException">Another user created a directory or can write to it.</exception>
     public void RequireOwn()
     {
         foreach (string directory in new[] { Root, Run, MemoryBuffers })
         {
             if (PrivateDirectory.Require(directory).HasFlag(UnixFileMode.OtherWrite))
             {
-                // Such as /tmp. The files in it may be another user's.
+                // A shared directory such as /tmp may contain another user's files.
                 throw new UnsafeDirectoryException($"{directory} is for all users; choose a directory of your own");
             }
         }

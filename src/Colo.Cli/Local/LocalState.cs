@@ -23,9 +23,9 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 
     public IEnumerable<string> Pools => Volumes.Select(v => v.Manifest.Spec.StoragePool).Append("default").Distinct(StringComparer.Ordinal);
 
-    /// <returns>Null where nothing is installed there.</returns>
-    /// <exception cref="CommandException">the file is there and cannot be used.</exception>
-    /// <exception cref="UnsafeDirectoryException">Another user can change what belongs to the installation.</exception>
+    /// <returns>Null if there is no installation.</returns>
+    /// <exception cref="CommandException">The file exists but is unusable.</exception>
+    /// <exception cref="UnsafeDirectoryException">Another user can modify the installation.</exception>
     public static LocalState? Load(LocalLayout layout)
     {
         layout.RequireOwn();
@@ -46,7 +46,7 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         }
     }
 
-    /// <exception cref="CommandException">nothing is installed there.</exception>
+    /// <exception cref="CommandException">There is no installation.</exception>
     public static LocalState LoadRequired(LocalLayout layout) =>
         Load(layout) ?? throw new CommandException(
             ExitCode.NotRunning, $"nothing is set up in {layout.Root}; `coloctl local up -f volume.yaml` does that");
@@ -59,7 +59,7 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         FileSync.Flush(file, temporary);
         File.Move(temporary, layout.State, overwrite: true);
 
-        // As with a record: the rename changed this inode too, and goes to disk with it.
+        // The rename also changed this inode, so flushing the file persists the rename. Records do the same.
         FileSync.Flush(file, layout.State);
     }
 

@@ -7,7 +7,7 @@ public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter lo
 {
     private const int Kept = 30;
 
-    /// <summary>A step that is tried again and again alternates between a few events.</summary>
+    /// <summary>A retried step alternates between a few events.</summary>
     private const int Remembered = 4;
 
     private readonly Queue<VolumeEvent> events = new();

@@ -45,7 +45,7 @@ internal sealed class LiveScreen : IDisposable
         Write(Frame(Terminal.Capture(render, Size(Console.WindowWidth, 80)), Size(Console.WindowHeight, 24)));
     }
 
-    /// <summary>The text as one write that covers a window of <paramref name="height"/> lines and never scrolls it.</summary>
+    /// <summary>Formats the text as one write that fills <paramref name="height"/> lines without scrolling.</summary>
     internal static string Frame(string text, int height)
     {
         string[] lines = text.TrimEnd('\n').Split('\n');
@@ -74,7 +74,7 @@ internal sealed class LiveScreen : IDisposable
         }
     }
 
-    /// <summary>A terminal that does not know its size says 0.</summary>
+    /// <summary>A terminal of unknown size reports 0.</summary>
     private static int Size(int said, int otherwise) => said > 0 ? said : otherwise;
 
     private static void Write(string text)

@@ -12,7 +12,7 @@ public static class StatusView
 {
     private const int BarWidth = 30;
 
-    /// <summary>Older ones are what `coloctl events` and the log are for.</summary>
+    /// <summary>`coloctl events` and the log show older events.</summary>
     private const int EventsShown = 8;
 
     /// <param name="wide">Conditions, finalizers and all events too.</param>

@@ -4,8 +4,8 @@ using Spectre.Console;
 namespace Colo.Cli.Status;
 
 /// <summary>
-/// Where text for people goes. Colours only on a terminal: what a build server sets in its environment must not put escape sequences
-/// into a pipe. NO_COLOR (no-color.org) and TERM=dumb are honoured.
+/// Human-readable output. Colours are used only on a terminal, so that CI environment variables cannot put escape sequences into a pipe.
+/// NO_COLOR (no-color.org) and TERM=dumb are honoured.
 /// </summary>
 internal static class Terminal
 {
@@ -16,7 +16,7 @@ internal static class Terminal
 
     public static bool IsTerminal => !Console.IsOutputRedirected && Environment.GetEnvironmentVariable("TERM") != "dumb";
 
-    /// <summary>What <paramref name="render"/> draws, with the colours that the output would have.</summary>
+    /// <summary>Returns the text that <paramref name="render"/> draws, with the colours that the output would have.</summary>
     public static string Capture(Action<IAnsiConsole> render, int width)
     {
         using StringWriter text = new(CultureInfo.InvariantCulture) { NewLine = "\n" };
@@ -45,7 +45,7 @@ internal static class Terminal
 
     private static ColorSystemSupport Colours()
     {
-        // Set to nothing means not set (no-color.org); Spectre reads it otherwise.
+        // An empty NO_COLOR counts as unset (no-color.org). Spectre treats it as set.
         if (!IsTerminal || !string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR")))
         {
             return ColorSystemSupport.NoColors;

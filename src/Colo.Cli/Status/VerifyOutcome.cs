@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Status;
 
-/// <summary>A comparison of both copies in words and as an exit code, for a cluster and for one machine.</summary>
+/// <summary>Converts a verify result to a message and an exit code, for cluster and local commands.</summary>
 internal static class VerifyOutcome
 {
     public static string Describe(VerifyStatus verify)
@@ -20,7 +20,7 @@ internal static class VerifyOutcome
         };
     }
 
-    /// <exception cref="CommandException">It did not complete.</exception>
+    /// <exception cref="CommandException">The verify did not complete.</exception>
     public static int Report(string volume, VerifyStatus ended)
     {
         if (ended.State != VerifyState.Completed)
@@ -33,12 +33,12 @@ internal static class VerifyOutcome
     }
 }
 
-/// <summary>Prints how far a comparison is, each time the text has changed.</summary>
+/// <summary>Prints the progress of a verify whenever the text changes.</summary>
 internal sealed class VerifyProgressLine(string volume, TextWriter progress)
 {
     private string last = "";
 
-    /// <returns>Whether the comparison with this ID has ended.</returns>
+    /// <returns>True if the verify with this ID has ended.</returns>
     public bool HasEnded(VerifyStatus? latest, string id)
     {
         if (latest is null || latest.Id != id)

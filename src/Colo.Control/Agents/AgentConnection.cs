@@ -23,7 +23,8 @@ public sealed class AgentConnection : IDisposable
     private readonly GrpcChannel channel;
 
     /// <param name="tls">
-    /// Null, or a unix socket: plain text. <see cref="AgentTls"/> makes options that take rotated certificates up, for one node.
+    /// TLS is off if this is null or the address is a unix socket. <see cref="AgentTls"/> creates per-node options that follow certificate
+    /// rotation.
     /// </param>
     public AgentConnection(string address, SslClientAuthenticationOptions? tls = null)
     {

@@ -118,7 +118,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <exception cref="InvalidDataException">As above.</exception>
+    /// <exception cref="InvalidDataException">The report exceeds <see cref="ReportLimits"/>.</exception>
     public void Forget(string uid)
     {
         lock (guard)
@@ -132,7 +132,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// <param name="askedAt">
     /// <see cref="MessageCount"/> at the start of the poll. A slow reply must not overwrite newer reports from the stream.
     /// </param>
-    /// <exception cref="InvalidDataException">As above.</exception>
+    /// <exception cref="InvalidDataException">The report exceeds <see cref="ReportLimits"/>.</exception>
     public void Apply(string uid, StatusReply reply, long askedAt)
     {
         lock (guard)
@@ -190,7 +190,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <returns>What was kept of it before.</returns>
+    /// <returns>The previously cached report.</returns>
     private VolumeStatus? Keep(string uid, VolumeStatus? now)
     {
         RequireUid(uid);
@@ -210,9 +210,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         return before;
     }
 
-    /// <summary>
-    /// An announcement matters until the answers that were requested before it are in, which takes a second. So the older half can go.
-    /// </summary>
+    /// <summary>A notification is needed only until earlier polls return, which takes a second. So the older half can be dropped.</summary>
     private void Announced(string uid)
     {
         announcedAt[uid] = messageCount;

@@ -107,7 +107,7 @@ internal sealed class AgentStream : IAsyncDisposable
         }
     }
 
-    /// <returns>Why it ended.</returns>
+    /// <returns>The reason that the stream ended.</returns>
     private async Task<string> FollowAsync(CancellationToken token)
     {
         try
@@ -165,12 +165,12 @@ internal sealed class AgentStream : IAsyncDisposable
                 return $"its stream is open, but: {fault}";
             }
 
-            // The stream was open before that answer, so what changed between the two comes through it: no gap.
+            // The stream opened before the poll returned, so no change is missed.
             isOpen = true;
         }
     }
 
-    /// <summary>Its answers are the heartbeats.</summary>
+    /// <summary>Poll replies count as heartbeats.</summary>
     private async Task<string> PollAsync(int times, CancellationToken token)
     {
         log.AgentIsPolled(node, Connection.Address);
@@ -222,7 +222,7 @@ internal sealed class AgentStream : IAsyncDisposable
         }
         catch (Exception e) when (e is RpcException or OperationCanceledException)
         {
-            // It was cancelled by us, or failed on its own: both were the reason to abandon it.
+            // The call is being abandoned, so cancellation and failure are both expected.
         }
     }
 }

@@ -6,8 +6,8 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Mutual TLS to agents: each must show a certificate of the authority, and one that is for its node (<see cref="CertificateNames"/>).
-/// Addresses are not compared: agents move.
+/// Mutual TLS to agents. An agent must present a certificate that the CA issued for its node (<see cref="CertificateNames"/>). Addresses
+/// are not checked, because they change.
 /// </summary>
 /// <param name="Own">
 /// This program's certificate and the authorities that it trusts. Called for each handshake, so that a renewed certificate needs no
@@ -21,7 +21,7 @@ public sealed record AgentTls(Func<CertificateSet> Own)
     /// <summary>Refuses certificates that name no node.</summary>
     public bool NodeNamesRequired { get; init; }
 
-    /// <summary>For connections to the agent of that node, and no other.</summary>
+    /// <summary>Options that accept only the agent of this node.</summary>
     public SslClientAuthenticationOptions For(string node) => new()
     {
         CertificateChainPolicy = CertificateSet.OfflinePolicy(),
@@ -34,8 +34,10 @@ public sealed record AgentTls(Func<CertificateSet> Own)
                 : true,
     };
 
-    /// <summary>Why agents will refuse this program's own certificate; null: no reason is known. An agent that
-    /// refuses it only closes the connection, so its reason must be found here.</summary>
+    /// <summary>
+    /// The reason that agents will reject this program's certificate, or null. It is diagnosed here, because an agent only closes the
+    /// connection.
+    /// </summary>
     public string? OwnFault()
     {
         CertificateSet own = Own();

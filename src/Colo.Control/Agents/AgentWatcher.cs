@@ -115,7 +115,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
     private void Announce(AgentChange change) => Changed?.Invoke(change);
 
-    /// <summary>Under the lock.</summary>
+    /// <summary>The caller must hold the lock.</summary>
     private void End(string node)
     {
         if (streams.TryRemove(node, out AgentStream? stream))
@@ -128,7 +128,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
 /// <summary>A node as its agent describes it.</summary>
 /// <param name="Address">The last known address.</param>
-/// <param name="Fault">Why it does not answer, as the last attempt found it; null: it answers, or was not tried.</param>
+/// <param name="Fault">The error of the last attempt. Null if the agent is reachable or has not been contacted.</param>
 /// <param name="Status">Null: the agent never reported.</param>
 /// <param name="Volumes">The last report. It may be outdated if the agent is unreachable.</param>
 public sealed record AgentNode(

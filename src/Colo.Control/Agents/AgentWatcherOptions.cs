@@ -19,5 +19,5 @@ public sealed record AgentWatcherOptions
 }
 
 /// <summary>Something changed at a node.</summary>
-/// <param name="Uid">The volume; null: the node itself came, fell silent, moved, or its pools changed.</param>
+/// <param name="Uid">The volume. Null if the node's reachability, address or pools changed.</param>
 public readonly record struct AgentChange(string Node, string? Uid);

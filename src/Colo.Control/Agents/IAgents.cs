@@ -8,8 +8,8 @@ namespace Colo.Control;
 /// new control plane does not declare nodes dead.
 /// </param>
 /// <param name="LastSeen">For display only.</param>
-/// <param name="Status">The node as it last described itself; null: never.</param>
-/// <param name="Volume">Null: it holds no open replica of this volume, or does not answer.</param>
+/// <param name="Status">The last reported node status, or null.</param>
+/// <param name="Volume">Null if the agent is unreachable or has no open replica of this volume.</param>
 public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffset? LastSeen, NodeStatus? Status, VolumeStatus? Volume)
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
@@ -36,7 +36,7 @@ public interface IAgents
     /// <summary>Polls the reachable agents now, so that no action is based on an old report.</summary>
     Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);
 
-    /// <summary>For the calls that change something.</summary>
+    /// <summary>The client for mutating calls.</summary>
     /// <exception cref="Grpc.Core.RpcException">The agent's address is unknown (Unavailable).</exception>
     Contracts.Agent.AgentClient Client(string node);
 }

@@ -7,7 +7,7 @@ namespace Colo.Control;
 /// <summary>Polls a fixed set of agents, for `coloctl local`. Does not own the connections.</summary>
 public sealed class PolledAgents : IAgents
 {
-    /// <summary>A poll that takes longer counts as silence; far above what a busy machine needs.</summary>
+    /// <summary>A slower agent counts as unreachable. Even a busy machine answers much sooner.</summary>
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(1000);
 
     private readonly IReadOnlyDictionary<string, AgentConnection> agents;

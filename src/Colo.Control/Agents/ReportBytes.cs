@@ -3,7 +3,7 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>Limits the memory for cached reports. Thread-safe.</summary>
-/// <param name="agents">Their number.</param>
+/// <param name="agents">Returns the number of agents.</param>
 internal sealed class ReportBytes(Func<int> agents)
 {
     private const int StringOverheadBytes = 32;
@@ -13,8 +13,8 @@ internal sealed class ReportBytes(Func<int> agents)
     public static long Of(VolumeStatus status) =>
         status.CalculateSize() + ReportLimits.StatusOverheadBytes + (status.FormerContents.Count * StringOverheadBytes);
 
-    /// <summary>Counts a change of what is kept of one agent.</summary>
-    /// <exception cref="InvalidDataException">That is too much. Nothing was counted.</exception>
+    /// <summary>Accounts for a change in the size of one agent's cached reports.</summary>
+    /// <exception cref="InvalidDataException">A limit would be exceeded. The total is unchanged.</exception>
     public void Change(long before, long after)
     {
         if (after > ReportLimits.MaxBytesPerAgent)
@@ -22,7 +22,7 @@ internal sealed class ReportBytes(Func<int> agents)
             throw new InvalidDataException($"it reports volumes of more than {ReportLimits.MaxBytesPerAgent >> 20} MiB");
         }
 
-        // Above the limit for all, only an agent with more than its share is refused. So a few that report much cannot silence the others.
+        // Above the total limit, reject only agents that exceed their share, so that a few large reports cannot block the other agents.
         if (after > before && Volatile.Read(ref all) + after - before > ReportLimits.MaxBytes
             && after > ReportLimits.MaxBytes / Math.Max(1, agents()))
         {

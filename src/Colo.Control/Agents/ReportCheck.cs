@@ -15,7 +15,7 @@ internal static class ReportCheck
     /// <summary>The longest honest messages have about 500 characters. A volume's status holds a few texts of each of its nodes.</summary>
     public const int MaxTextLength = 600;
 
-    /// <summary>More bytes than any disk has, and more terms and revisions than any volume lives to see.</summary>
+    /// <summary>Exceeds any real disk size, term or revision.</summary>
     public const long MaxNumber = 1L << 60;
 
     /// <summary>The largest volume. The sizes of all volumes that an agent can report add up without overflow.</summary>
@@ -29,7 +29,7 @@ internal static class ReportCheck
 
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
-    /// <summary>Cuts the texts of a report.</summary>
+    /// <summary>Validates a report and truncates its strings.</summary>
     /// <exception cref="InvalidDataException">A number or a time is out of range.</exception>
     public static void Require(IMessage report)
     {
@@ -75,7 +75,7 @@ internal static class ReportCheck
         }
     }
 
-    /// <summary>Also for the reason that an agent gives for a failed call.</summary>
+    /// <summary>Also used for the error message of a failed agent call.</summary>
     public static string Cut(string text) => Printable.Of(text, MaxTextLength);
 
     /// <summary>Users open the endpoints that a status names. An endpoint that is not named after the volume is dropped.</summary>

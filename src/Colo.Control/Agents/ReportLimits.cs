@@ -18,7 +18,7 @@ internal static class ReportLimits
     /// <summary>In one message: each volume that an agent can hold (its --max-volumes is at most 4,096), and the node.</summary>
     public const int MaxStatuses = 4096 + 1;
 
-    /// <summary>As the agents' interface allows it.</summary>
+    /// <summary>The limit of the agent API.</summary>
     public const int MaxUidLength = 63;
 
     /// <summary>Enough for 4,096 volumes of 2 KiB.</summary>
@@ -33,15 +33,15 @@ internal static class ReportLimits
     /// <summary>Fields of one reply at all depths.</summary>
     public const int MaxReplyFields = MaxStatuses * 160;
 
-    /// <summary>What is kept of one agent: its volumes as in one message.</summary>
+    /// <summary>Cache limit per agent: the size of one message with all its volumes.</summary>
     public const long MaxBytesPerAgent = MaxMessageBytes;
 
     /// <summary>
-    /// What is kept of all agents. In memory it takes about twice as much, which is half of the chart's limit for the operator.
+    /// Cache limit for all agents. In memory it takes about twice as much, which is half of the chart's limit for the operator.
     /// </summary>
     public const long MaxBytes = 128 << 20;
 
-    /// <summary>What the smallest status takes in memory. Without it, a million empty ones would count as nothing.</summary>
+    /// <summary>Memory used by an empty status. Without it, empty statuses would not count toward the limits.</summary>
     public const int StatusOverheadBytes = 512;
 }
 
@@ -50,7 +50,7 @@ internal static class ReportLimits
 /// </summary>
 internal sealed class ReplyCheck : Interceptor
 {
-    /// <summary>gRPC keeps something for each method object that it sees, so there is one for each method.</summary>
+    /// <summary>gRPC caches state per method object, so reuse one object per method.</summary>
     private static readonly ConcurrentDictionary<IMethod, IMethod> Checked = new();
 
     public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
@@ -92,7 +92,7 @@ internal sealed class ReplyCheck : Interceptor
             });
     }
 
-    /// <summary>Every reply is small, or consists of statuses: so each field of the outermost level is bounded, and their number.</summary>
+    /// <summary>Every reply is small or consists of statuses, so limit the size and number of top-level fields.</summary>
     private static void Require(byte[] message)
     {
         using CodedInputStream fields = new(message);

@@ -6,7 +6,7 @@ namespace Colo.Control;
 
 /// <summary>
 /// Limits the replies of marked calls to <see cref="ReportLimits.MaxSmallReplyBytes"/>. gRPC has only one limit for a channel, and
-/// allocates the length that a reply announces before the bytes arrive. Other calls may get a large reply, so they take turns.
+/// allocates the length that a reply announces before the bytes arrive. Other calls may get a large reply, so they run one at a time.
 /// </summary>
 internal sealed class SmallReplyHandler(HttpMessageHandler inner) : DelegatingHandler(inner)
 {

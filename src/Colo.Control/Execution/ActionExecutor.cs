@@ -105,7 +105,9 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             : ActionOutcome.Failure("the record has changed; retrying");
     }
 
-    /// <summary>If an older version wrote the record without its ID, the replicas still know it, and would refuse another one.</summary>
+    /// <summary>
+    /// If an older version wrote the record without its ID, the replicas still store the ID, and would refuse another one.
+    /// </summary>
     private VolumeRecord WithId(VolumeRecord record, VolumeObservation seen)
     {
         if (record.RecordId.Length == 0)

@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Where agents find the record of a volume: a directory that all processes of one machine see, or the Kubernetes API.</summary>
+/// <summary>The location of a volume's record: a directory that all processes of one machine see, or the Kubernetes API.</summary>
 public sealed record ArbiterPlace
 {
     private readonly string directory;
@@ -31,6 +31,6 @@ public sealed record ReconcilerOptions
     /// <summary>How long a deletion waits for an unreachable node. Null: forever.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 
-    /// <summary>Names a new record. The simulator gives its own, so that a seed repeats.</summary>
+    /// <summary>Generates record IDs. The simulator replaces it to keep runs deterministic.</summary>
     public Func<string> NewRecordId { get; init; } = VolumeRecord.NewRecordId;
 }

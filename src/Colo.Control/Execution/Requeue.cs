@@ -8,13 +8,13 @@ internal static class Requeue
     /// <summary>Refresh interval for progress in the status.</summary>
     private static readonly TimeSpan Progress = TimeSpan.FromSeconds(2);
 
-    /// <summary>While a verify runs. It may take hours.</summary>
+    /// <summary>Refresh interval during a verify, which may take hours.</summary>
     private static readonly TimeSpan VerifyProgress = TimeSpan.FromSeconds(10);
 
-    /// <summary>In case an announcement was missed.</summary>
+    /// <summary>Fallback for a missed notification.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(30);
 
-    /// <param name="backoff">What is left of the wait after a failure.</param>
+    /// <param name="backoff">The remaining backoff after a failure.</param>
     public static TimeSpan After(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff) =>
         backoff is { } left ? left
         : !agents.AnnouncesChanges ? plan.RecheckAfter

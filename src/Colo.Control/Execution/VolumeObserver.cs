@@ -13,7 +13,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private const long MaxTermsAhead = 10_000;
     private const long MaxRevisionsAhead = 1_000_000;
 
-    /// <summary>If no record is known.</summary>
+    /// <summary>The limit if no record is known.</summary>
     private const long MaxWithoutRecord = 1L << 40;
 
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);

@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>Builds the status of a ReplicatedVolume from the record, the plan and the agents' reports.</summary>
 public static class VolumeStatusBuilder
 {
-    /// <param name="guestSocket">The path that a guest is given in place of the agent's own; null: the agent's own.</param>
+    /// <param name="guestSocket">Overrides the agent's socket path, unless null.</param>
     public static ReplicatedVolumeStatus Build(VolumePlan plan, VolumeInput input, VolumeObservation seen, string? guestSocket)
     {
         VolumeRecord? record = input.Record;
@@ -40,8 +40,8 @@ public static class VolumeStatusBuilder
         (before ?? new ReplicatedVolumeStatus()) with { Phase = VolumePhase.Faulted, Message = $"the record cannot be read: {fault}" };
 
     /// <summary>The agent only knows verifies since it opened the replica. Earlier ones come from the last status.</summary>
-    /// <param name="before">As published last; null: there was none.</param>
-    /// <param name="primary">What the primary's agent says; null: it does not answer.</param>
+    /// <param name="before">The last published value, or null.</param>
+    /// <param name="primary">The primary's report. Null if its agent is unreachable.</param>
     public static VerifyStatus? Verify(VerifyStatus? before, VolumeStatus? primary, DateTimeOffset now)
     {
         if (primary?.Verify is not { State: not VerifyState.Unspecified } latest)

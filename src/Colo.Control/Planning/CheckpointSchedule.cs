@@ -39,8 +39,8 @@ public static class CheckpointSchedule
     }
 
     /// <summary>
-    /// The next checkpoint does not wait for the interval: there was none under this term, or the secondary has none. It has just begun to
-    /// keep checkpoints, or it lost its buffers or gave them up.
+    /// True if the next checkpoint must not wait for the interval: this term has had none, or the secondary has none. A secondary has none
+    /// after it enables checkpoints, or loses or discards its buffers.
     /// </summary>
     public static bool IsFirst(ObservedReplica primary, ObservedReplica? secondary) =>
         primary.Checkpoints == 0 || secondary is { LacksCheckpoint: true };

@@ -7,7 +7,7 @@ namespace Colo.Control;
 /// </summary>
 internal static class CompleteCopy
 {
-    /// <returns>The newest complete copy that answers, except the primary's; null: there is none.</returns>
+    /// <returns>The newest complete and reachable copy other than the primary's, or null.</returns>
     public static ObservedReplica? Newest(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsHalfResynced(secondary) ? secondary : null;

@@ -4,10 +4,10 @@ namespace Colo.Control;
 
 public enum NodeDeletionState
 {
-    /// <summary>Its agent answers and is asked to delete what it holds.</summary>
+    /// <summary>The agent is reachable and gets a delete call.</summary>
     Asked,
 
-    /// <summary>Silent; may still hold a replica.</summary>
+    /// <summary>The node is unreachable and may still hold a replica.</summary>
     Waiting,
 
     /// <summary>Unreachable for the whole grace period. The deletion continues and leaves the replica's files.</summary>

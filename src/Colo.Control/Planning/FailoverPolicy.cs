@@ -6,14 +6,14 @@ public enum FailoverVerdict
 {
     Allowed,
 
-    /// <summary>Not now; may be allowed when more is known.</summary>
+    /// <summary>The failover may be allowed once more information is available.</summary>
     Wait,
 
     Refused,
 }
 
 /// <param name="LosesWrites">The copy is known to miss acknowledged writes. The user must have accepted that.</param>
-/// <param name="IsForced">A person accepts the loss of writes that the copy misses, also if the record does not know of any.</param>
+/// <param name="IsForced">A user accepts the loss of writes that the copy misses, even if the record does not know of any.</param>
 public sealed record FailoverDecision(
     FailoverVerdict Verdict, string Reason, RecoveryPoint RecoveryPoint, bool LosesWrites = false, bool IsForced = false)
 {
@@ -27,9 +27,9 @@ public sealed record FailoverDecision(
 /// </summary>
 public static class FailoverPolicy
 {
-    /// <summary>The primary is dead or faulted; may the secondary take over without being asked?</summary>
+    /// <summary>Decides whether the secondary may automatically take over from a dead or faulted primary.</summary>
     /// <param name="survivor">The recorded secondary.</param>
-    /// <param name="complete">What a forced failover would promote, for the reason of a refusal.</param>
+    /// <param name="complete">The copy that a forced failover would promote. Used in the refusal message.</param>
     public static FailoverDecision Automatic(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null)
     {
@@ -82,7 +82,7 @@ public static class FailoverPolicy
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $"; {former.Node} cannot be reached: writes that it acknowledges until it reads the record are lost";
 
-    /// <summary>A former primary whose successor never served goes on from where it was: it has no checkpoint to go back to.</summary>
+    /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>
         survivor is { Answers: true, Role: not Role.Secondary } ? RecoveryPoint.LatestWrite : spec.EffectiveRecoveryPoint;
 
@@ -115,7 +115,7 @@ public static class FailoverPolicy
             return new(FailoverVerdict.Wait, $"the pool of {survivor.Node} fails its probe ({survivor.PoolFault})", point);
         }
 
-        // It was started again with empty buffers: what it held before is newer than its last checkpoint.
+        // The secondary restarted with empty buffers, so its previous content is newer than its last checkpoint.
         bool isRestarted = survivor is { State: ReplicaState.Syncing, HoldsOlder: true };
         return survivor.State switch
         {
@@ -130,7 +130,7 @@ public static class FailoverPolicy
         };
     }
 
-    /// <summary>Whether the older copy misses any write is not known: only the primary counted them.</summary>
+    /// <summary>The older copy may or may not lack writes. Only the primary counted them.</summary>
     private static string RecoveryAdvice(VolumeRecord record, ObservedReplica? complete) => complete is null
         ? $". Bring {record.Primary} back: no other node that answers holds a complete copy"
         : $". Bring {record.Primary} back. If that is impossible, {complete.Node} holds a complete older copy, which may miss the latest writes: "

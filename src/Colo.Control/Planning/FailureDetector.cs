@@ -5,17 +5,19 @@ public enum PrimaryHealth
 {
     Alive,
 
-    /// <summary>Silent, or without its disk, but not for long enough to act.</summary>
+    /// <summary>The primary or its disk is unavailable, but the timeout has not expired.</summary>
     Suspect,
 
-    /// <summary>Silent for the full time: a takeover may be tried. It may still live; the record decides, not this.</summary>
+    /// <summary>
+    /// The timeout expired, so a takeover may be tried. The primary may still be running. The record decides which node may write.
+    /// </summary>
     Dead,
 
-    /// <summary>Answers, and says that it cannot serve this volume.</summary>
+    /// <summary>The agent reports that it cannot serve this volume.</summary>
     Faulted,
 }
 
-/// <param name="Remaining">Suspect: how much longer it must stay silent.</param>
+/// <param name="Remaining">For Suspect: the time until the timeout expires.</param>
 public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Remaining, string Reason);
 
 /// <summary>
@@ -41,10 +43,8 @@ public static class FailureDetector
     public static readonly TimeSpan MissingReplicaTimeout = TimeSpan.FromSeconds(3);
 
     /// <param name="primary">The node that the record names.</param>
-    /// <param name="survivor">The other node; null where there is none.</param>
-    /// <param name="mayHoldData">
-    /// The record says that the primary holds data: a missing replica is a lost one, not one to be created.
-    /// </param>
+    /// <param name="survivor">The other node, or null.</param>
+    /// <param name="mayHoldData">The record says that the primary holds data, so a missing replica is lost and must not be created.</param>
     public static PrimaryVerdict Evaluate(
         ObservedReplica primary, ObservedReplica? survivor, TimeSpan heartbeatTimeout, bool mayHoldData = false)
     {

@@ -22,13 +22,13 @@ public sealed record NodeFacts(string Name)
     /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
 
-    /// <summary>By name; only those that the node has.</summary>
+    /// <summary>The node's pools by name.</summary>
     public IReadOnlyDictionary<string, PoolFacts> Pools { get; init; } = NoPools;
 
-    /// <summary>Memory for buffers that no other volume has reserved. Null: an older agent does not say.</summary>
+    /// <summary>Memory for buffers that no other volume has reserved. Null: an older agent does not report it.</summary>
     public long? FreeBufferMemoryBytes { get; init; }
 
-    /// <summary>How many more replicas its agent takes. Null: an older agent does not say.</summary>
+    /// <summary>The number of additional replicas that the agent accepts. Null for an older agent.</summary>
     public int? FreeVolumes { get; init; }
 
     public int Primaries { get; init; }
@@ -39,8 +39,8 @@ public sealed record NodeFacts(string Name)
         FreeVolumes is not <= 0 && Pools.GetValueOrDefault(spec.StoragePool) is { } pool && pool.FreeBytes >= NeededBytes(spec);
 
     /// <summary>
-    /// How much of the pool a copy may need. Each of the two nodes may become the secondary, and its buffer is in the pool if the volume
-    /// asks for that or there is no memory for it.
+    /// The pool space that a replica may need. Either node may become the secondary, whose buffer is in the pool if the spec requests that
+    /// or memory is short.
     /// </summary>
     public long NeededBytes(ReplicatedVolumeSpec spec) =>
         spec.Size.Bytes + (spec.EffectiveCheckpointInterval is not null
@@ -50,7 +50,7 @@ public sealed record NodeFacts(string Name)
     public bool HasBufferMemory(ReplicatedVolumeSpec spec) =>
         spec.Buffer.Medium == BufferMedium.Memory && !(FreeBufferMemoryBytes < spec.Buffer.SizeLimit.Bytes);
 
-    /// <summary>With one more copy, which its agent does not report yet.</summary>
+    /// <summary>Accounts for a new replica that the agent does not report yet.</summary>
     public NodeFacts WithCopyOf(ReplicatedVolumeSpec spec) => this with
     {
         FreeVolumes = FreeVolumes - 1,

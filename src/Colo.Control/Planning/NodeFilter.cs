@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>Rejects nodes that cannot hold a replica, and groups them by reason.</summary>
 internal sealed class NodeFilter
 {
-    /// <summary>A node is its own domain of this label, whether it carries it or not.</summary>
+    /// <summary>For this label, each node is its own topology domain, even if the node lacks the label.</summary>
     private const string HostnameLabel = "kubernetes.io/hostname";
 
     /// <summary>Keeps the message within the 1 KiB of an Event.</summary>

@@ -4,15 +4,15 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>One node's replica, as its agent last reported it.</summary>
-/// <param name="SilentFor">By the observer's own monotonic clock; zero: it answered just now.</param>
+/// <param name="SilentFor">Measured by the observer's monotonic clock. Zero: reachable.</param>
 public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
 
-    /// <summary>When its agent answered last. Only for messages.</summary>
+    /// <summary>The time of the agent's last answer. Only for messages.</summary>
     public DateTimeOffset? LastSeen { get; init; }
 
-    /// <summary>A message says since when, and not for how long: it is read later.</summary>
+    /// <summary>Uses a timestamp instead of a duration, because the message is read later.</summary>
     public string Silence =>
         $"{Node} has not answered since {(LastSeen is { } at ? at.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) : "the control plane started")}";
 
@@ -25,10 +25,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long Term { get; init; }
 
-    /// <summary>The highest term that the replica has seen; 0: its agent does not say.</summary>
+    /// <summary>The highest term that the replica has seen; 0: not reported.</summary>
     public long HighestTerm { get; init; }
 
-    /// <summary>Of the record that the replica belongs to; empty: unknown.</summary>
+    /// <summary>The ID of the replica's record. Empty: unknown.</summary>
     public string RecordId { get; init; } = "";
 
     /// <summary>The highest revision of the record that the replica has seen.</summary>
@@ -51,26 +51,28 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string SuspendedReason { get; init; } = "";
 
-    /// <summary>0 to 1 while a copy runs.</summary>
+    /// <summary>Progress of a running resync, from 0 to 1.</summary>
     public double? ResyncRatio { get; init; }
 
-    /// <summary>Primary: what the copy that runs cannot read, and what a person can do. Empty: nothing stops it.</summary>
+    /// <summary>
+    /// Primary: describes the unreadable data that blocks the resync, and the remedy. Empty if the resync is not blocked.
+    /// </summary>
     public string ResyncObstacle { get; init; } = "";
 
-    /// <summary>Primary: the limit of resyncs that is in force, 0: none; null: unknown.</summary>
+    /// <summary>Primary: the current resync rate limit. 0: unlimited. Null: unknown.</summary>
     public long? ResyncBytesPerSecond { get; init; }
 
     /// <summary>The <see cref="ReplicaSettings.Hash"/> that the replica last received. Null for an older agent.</summary>
     public string? SettingsHash { get; init; }
 
-    /// <summary>Primary: the limit of the verify that runs or ran last, 0: none; null: its agent cannot verify.</summary>
+    /// <summary>Primary: the rate limit of the current or last verify. 0: unlimited. Null: the agent cannot verify.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
     /// <summary>
-    /// Not attached, or being filled: the generation of the complete content that it can give. Empty: unknown, or it has none.
+    /// While detached or resyncing: the generation ID of the complete content that the replica can serve. Empty: unknown or none.
     /// </summary>
     public string Content { get; init; } = "";
 
@@ -80,7 +82,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it keeps the content of the last checkpoint while the primary writes; null: unknown.</summary>
     public bool? KeepsCheckpoint { get; init; }
 
-    /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not say.</summary>
+    /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not report it.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
     /// <summary>Secondary: it is complete, and a failover can only give its latest write.</summary>
@@ -90,18 +92,16 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long BufferLimitBytes { get; init; }
 
-    /// <summary>
-    /// Primary: checkpoints completed under this term. Before the first, a secondary that was filled has no older state to show.
-    /// </summary>
+    /// <summary>Primary: checkpoints completed under this term. Before the first, a resynced secondary has no older state.</summary>
     public long Checkpoints { get; init; }
 
     /// <summary>Secondary: its buffer passed the high-water mark.</summary>
     public bool CheckpointWanted { get; init; }
 
-    /// <summary>Since the last checkpoint was seen, or was tried; whichever is shorter.</summary>
+    /// <summary>Time since the last observed or attempted checkpoint, whichever is later.</summary>
     public TimeSpan SinceCheckpoint { get; init; }
 
-    /// <summary>One of the seven errors, or a fault; null: none.</summary>
+    /// <summary>One of the seven replication errors, a fault, or null.</summary>
     public string? Error { get; init; }
 
     /// <summary>0: unknown.</summary>
@@ -110,13 +110,11 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     public string? Pool { get; init; }
 
     /// <summary>
-    /// For how long the agent has answered without this replica, by the observer's own clock. Zero: it has it, or does not answer.
+    /// Time that the agent has been reachable without this replica, by the observer's clock. Zero if it has the replica or is unreachable.
     /// </summary>
     public TimeSpan MissingFor { get; init; }
 
-    /// <summary>
-    /// For how long the pool that holds this volume has failed its probe, by the observer's own clock; null: it does not fail.
-    /// </summary>
+    /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>
     public TimeSpan? PoolFailingFor { get; init; }
 
     public string? PoolFault { get; init; }
@@ -125,7 +123,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public bool IsSecondaryOf(long term) => Answers && Role == Role.Secondary && Term == term;
 
-    /// <summary>Whether guest writes are, or will again be, taken here.</summary>
+    /// <summary>True if the replica accepts guest writes, or will resume accepting them.</summary>
     public bool Serves => Role == Role.Primary &&
         State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone or ReplicaState.FailingOver
             or ReplicaState.FailoverFailed or ReplicaState.Done;

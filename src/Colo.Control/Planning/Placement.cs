@@ -13,7 +13,7 @@ public static class Placement
 
     /// <summary>Chooses by name only, for `coloctl local`.</summary>
     /// <param name="nodes">Candidates in order of preference.</param>
-    /// <exception cref="PlacementException">the spec names a node that is none of them, or there are fewer than two.</exception>
+    /// <exception cref="PlacementException">The spec names an unknown node, or there are fewer than two nodes.</exception>
     public static (string Primary, string Secondary) Choose(PlacementSpec placement, IReadOnlyList<string> nodes)
     {
         Known(placement.PrimaryNode, "placement.primaryNode", nodes);
@@ -30,7 +30,7 @@ public static class Placement
     }
 
     /// <param name="nodes">All nodes of the cluster, in any order.</param>
-    /// <exception cref="PlacementException">there are no two nodes; the message names each node and why it was refused.</exception>
+    /// <exception cref="PlacementException">No pair of nodes fits. The message gives the reason for each node.</exception>
     public static (string Primary, string Secondary) Choose(string uid, ReplicatedVolumeSpec spec, IReadOnlyList<NodeFacts> nodes)
     {
         string[] names = [.. nodes.Select(n => n.Name)];
@@ -57,8 +57,8 @@ public static class Placement
     }
 
     /// <summary>Chooses a new node for the secondary of a running volume.</summary>
-    /// <param name="leaving">The node that the copy leaves; null: there was none.</param>
-    /// <exception cref="PlacementException">there is none; the message names each node and why it was refused.</exception>
+    /// <param name="leaving">The previous secondary's node, or null.</param>
+    /// <exception cref="PlacementException">No node fits. The message gives the reason for each node.</exception>
     public static string ChooseSecondary(
         string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
     {
@@ -117,7 +117,7 @@ public static class Placement
             0 => "",
             1 => $"; {usable[0].Name} alone is left",
 
-            // Without the value: a user who may create volumes is often not allowed to read the labels of nodes.
+            // Omit the value. A user who may create volumes is often not allowed to read the labels of nodes.
             _ => $"; {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same {spec.Placement.TopologyKey}",
         };
         return text + (filter.Count > 0 ? $": {filter}" : "") + same;

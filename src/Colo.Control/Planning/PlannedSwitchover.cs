@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <param name="IsRequested">A user waits for the result. Otherwise the switchover runs whenever it becomes possible.</param>
 internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
-    /// <summary>Null: the primary is to stay where it is.</summary>
+    /// <summary>Null if no switchover is pending.</summary>
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)
     {
         if (input.Intent.SwitchOverTo is { } asked)
@@ -24,7 +24,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
                 record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
         }
 
-        // Only a change moves it: after a failover the primary stays where it is, or the guest would lose its disk twice.
+        // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.
         string wanted = input.Spec.Placement.PrimaryNode;
         return input.PrimaryNodeBefore is { } before && before != wanted && wanted == record.Secondary
             ? new(wanted, false, $"placement.primaryNode is {wanted} now")

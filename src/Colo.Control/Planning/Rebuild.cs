@@ -4,7 +4,7 @@ namespace Colo.Control;
 
 public enum RebuildStep
 {
-    /// <summary>It cannot begin; nothing was changed.</summary>
+    /// <summary>The rebuild cannot start. Nothing was changed.</summary>
     Refused,
 
     /// <summary>The primary detaches the copy and records it as Stale.</summary>
@@ -16,8 +16,7 @@ public enum RebuildStep
     Fill,
 
     /// <summary>
-    /// The copy is damaged, or may have writes that the primary lacks. Its agent sets it aside; what follows is the filling of any new
-    /// secondary.
+    /// The copy is damaged, or may have writes that the primary lacks. Its agent sets it aside. It is then resynced like a new secondary.
     /// </summary>
     SetAside,
 }

@@ -3,7 +3,7 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Rebuilds a record that is gone, or that was restored from a backup, from what the replicas report. A record is created anew only for a
+/// Rebuilds a record that is gone, or that was restored from a backup, from what the replicas report. A new record is created only for a
 /// volume that never had a replica. The rebuilt record continues above the highest revision that was seen, so that every replica accepts
 /// it.
 /// </summary>
@@ -40,7 +40,7 @@ internal static class RecordRecovery
         if (IsForced(input)
             && (primaries is [var only] ? only : Newest(replicas.Where(r => r.State != ReplicaState.Faulted))) is { } chosen)
         {
-            // A person accepts the loss of what the silent nodes hold. The term is above all that were seen, so that no agent refuses it.
+            // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
                 input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason);
@@ -56,7 +56,7 @@ internal static class RecordRecovery
             return Write(input, known, reason);
         }
 
-        // Only the secondary of a record can have become primary since. If it is attached and in sync, no silent node has newer data.
+        // Only the secondary of a record can have become primary since. If it is attached and in sync, no unreachable node has newer data.
         if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone))
             && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
@@ -77,16 +77,16 @@ internal static class RecordRecovery
     }
 
     /// <summary>
-    /// It serves, and the newest record that anyone has seen says that no other copy was in sync. So no other node can have been promoted.
+    /// The primary serves, and the newest known record has no other copy in sync. So no other node can have been promoted.
     /// </summary>
     private static bool HasNewestCopy(VolumeInput input, ObservedReplica primary) =>
         primary is { Serves: true, RecordedSecondary: SecondaryState.Stale or SecondaryState.Syncing or SecondaryState.None }
         && primary.RecordRevision >= NewestRevision(input);
 
     /// <summary>
-    /// Only its primary can have changed it since, and only a secondary in sync can have been promoted. Neither has. A primary without a
-    /// secondary has nothing to record, so a silent one is not waited for. Otherwise a node that the old record names as primary could
-    /// start and serve meanwhile.
+    /// Only the record's primary can have changed it, and only an in-sync secondary can have been promoted. True if neither happened. A
+    /// primary without a secondary has nothing to record, so do not wait for it if it is unreachable. During such a wait, the old record's
+    /// primary could start and serve.
     /// </summary>
     private static bool IsNewest(VolumeInput input, VolumeRecord known) =>
         known.Revision >= NewestRevision(input) && known.RecordId.Length > 0 && known.SecondaryState switch
@@ -103,7 +103,7 @@ internal static class RecordRecovery
             input.Uid, term, primary.Node, other, state,
             recordId: primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "", initialized: true);
 
-    /// <summary>It does not answer, its pool may not be mounted, or its replica cannot be read.</summary>
+    /// <summary>The agent is unreachable, its pool may be unmounted, or its replica is unreadable.</summary>
     private static bool MayHoldUnseenData(VolumeInput input, ObservedReplica node) =>
         !node.Answers || node is { State: ReplicaState.Faulted, Term: 0 }
             || (node.State == ReplicaState.Absent && input.Holders.Contains(node.Node));
@@ -117,7 +117,7 @@ internal static class RecordRecovery
     private static ObservedReplica? Newest(IEnumerable<ObservedReplica> replicas) =>
         replicas.OrderByDescending(r => Math.Max(r.Term, r.HighestTerm)).ThenByDescending(r => r.RecordRevision).FirstOrDefault();
 
-    /// <summary>A primary that loses its secondary records that before it acknowledges a write. So while it says InSync, it is.</summary>
+    /// <summary>A primary that loses its secondary records that before it acknowledges a write. So its InSync report is reliable.</summary>
     private static ObservedReplica? InSyncSecondaryOf(ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
             ? replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)

@@ -11,7 +11,7 @@ public static class Replacement
     /// <summary>A node object that was deleted may be registered again a moment later.</summary>
     public static readonly TimeSpan GoneGrace = TimeSpan.FromSeconds(30);
 
-    /// <summary>Why the secondary needs another node; null: it does not, or not now.</summary>
+    /// <summary>The reason to move the secondary now, or null.</summary>
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
@@ -32,12 +32,12 @@ public static class Replacement
             };
     }
 
-    /// <summary>Its agent is silent, or its pool fails its probe.</summary>
+    /// <summary>Its agent is unreachable, or its pool fails its probe.</summary>
     private static bool StaysAway(ObservedReplica? secondary, TimeSpan replaceAfter) =>
         replaceAfter > TimeSpan.Zero && secondary is not null
         && (secondary.Answers ? secondary.PoolFailingFor >= replaceAfter : secondary.SilentFor >= replaceAfter);
 
-    /// <summary>The node of the new copy; null: there is none, and <paramref name="refusal"/> says why.</summary>
+    /// <summary>The node of the new copy. If the result is null, <paramref name="refusal"/> says why.</summary>
     public static string? Target(VolumeInput input, VolumeRecord record, out string refusal)
     {
         try
@@ -61,7 +61,7 @@ public static class Replacement
             : new VolumeAction.ReplaceRecord(
                 record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
 
-    /// <summary>The primary replicates to a node that the record no longer names; it would refuse another one beside it.</summary>
+    /// <summary>The primary replicates to a node that the record no longer names. It would reject an additional secondary.</summary>
     public static bool IsMisattached(VolumeRecord record, ObservedReplica primary) =>
         IsAttached(primary) && primary.PeerNode is { } peer && peer != record.Secondary;
 

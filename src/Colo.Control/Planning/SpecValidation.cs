@@ -3,23 +3,22 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// What in a spec cannot be done. An API server may have accepted it: an old one evaluates no rules, and a rule may be younger than the
-/// volume.
+/// Validates a spec that the API server may have accepted. An old server evaluates no rules, and a rule may be newer than the volume.
 /// </summary>
 public static class SpecValidation
 {
-    /// <summary>Every broken rule in one sentence; null: none.</summary>
+    /// <summary>Lists all violations in one sentence. Null if the spec is valid.</summary>
     public static string? OfNew(ReplicatedVolumeSpec spec) =>
         Join(VolumeRules.All.Where(r => !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
 
-    /// <summary>The same for a volume that exists, without what only has no effect (<see cref="WithoutEffect"/>).</summary>
+    /// <summary>Validates an existing volume. Skips settings that merely have no effect (<see cref="WithoutEffect"/>).</summary>
     public static string? OfExisting(ReplicatedVolumeSpec spec) =>
         Join(VolumeRules.All.Where(r => !r.ForNewVolumes && !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
 
-    /// <summary>What an existing volume goes on without; null: nothing.</summary>
-    /// <param name="spec">Of the volume.</param>
+    /// <summary>The settings that an existing volume ignores, or null.</summary>
+    /// <param name="spec">The volume's spec.</param>
     /// <param name="diskSize">Null: not known.</param>
-    /// <param name="replicas">Its copies. Each stays in the pool where it was made, also if that pool gets another name.</param>
+    /// <param name="replicas">Each replica stays in its original pool, even if the pool is renamed.</param>
     public static UnappliedSpec? WithoutEffect(ReplicatedVolumeSpec spec, ByteQuantity? diskSize, IEnumerable<ObservedReplica> replicas)
     {
         VolumeChangeRule size = VolumeRules.SizeChange;

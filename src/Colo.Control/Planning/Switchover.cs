@@ -5,13 +5,13 @@ namespace Colo.Control;
 /// <summary>The steps of a planned change of primary, in their order.</summary>
 public enum SwitchoverStep
 {
-    /// <summary>It cannot begin; nothing was changed.</summary>
+    /// <summary>The switchover cannot start. Nothing was changed.</summary>
     NotReady,
 
-    /// <summary>A checkpoint, then the primary stops serving: what it acknowledged is on both replicas, and nothing more will be.</summary>
+    /// <summary>The primary takes a checkpoint and stops acknowledging writes. All acknowledged writes are on both replicas.</summary>
     HoldWrites,
 
-    /// <summary>The record is swapped under the next term. From here on there is no way back, only forward.</summary>
+    /// <summary>The record is swapped under the next term. After this step the switchover cannot be aborted.</summary>
     RecordSwap,
 
     Promote,

@@ -3,17 +3,15 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// The steps of every change of primary: ask the candidate, change the record, let the candidate serve. If the candidate dies after the
+/// The steps of every change of primary: check the candidate, change the record, promote the candidate. If the candidate dies after the
 /// record has changed and before it has acknowledged a write, the other copy takes over again in the same way.
 /// </summary>
 internal static class Takeover
 {
-    /// <param name="candidate">
-    /// As its agent reports it. It is the recorded secondary, unless a person forced an older copy into service.
-    /// </param>
+    /// <param name="candidate">The recorded secondary, unless the user forced a failover to an older copy.</param>
     /// <param name="asked">The requested recovery point.</param>
-    /// <param name="isDrained">The primary has stopped serving in order: both copies are equal, and it can be attached at once.</param>
-    /// <param name="isForced">A person accepts the loss of writes that the candidate misses.</param>
+    /// <param name="isDrained">The primary stopped cleanly. Both copies are equal, so it can be attached at once.</param>
+    /// <param name="isForced">A user accepts the loss of writes that the candidate misses.</param>
     public static VolumeAction[] Steps(
         VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked, string reason, bool isDrained = false, bool isForced = false)
     {
@@ -43,7 +41,7 @@ internal static class Takeover
         ];
     }
 
-    /// <summary>Before the record changes. If the failover is forced, the candidate stores that.</summary>
+    /// <summary>Runs before the record changes. If the failover is forced, the candidate stores that.</summary>
     public static VolumeAction[] Checked(ObservedReplica candidate, long term, RecoveryPoint point, bool isForced) =>
     [
         .. candidate.Role == Role.Secondary ? Started(candidate) : [],
@@ -57,14 +55,14 @@ internal static class Takeover
             : [];
 
     /// <summary>
-    /// During a resync the newest data on the disk is incomplete. What the copy held before is complete, and is its last checkpoint.
+    /// During a resync the newest data on the disk is incomplete. The previous content is complete, and is its last checkpoint.
     /// </summary>
     public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>
         candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
 
     /// <summary>
-    /// The former primary holds every acknowledged write, and perhaps some that were not acknowledged. So its copy stays InSync, also if a
-    /// person forced an older copy into service: until that one acknowledges a write, nothing is lost by going back. Two exceptions are
+    /// The former primary holds every acknowledged write, and perhaps some that were not acknowledged. So its copy stays InSync, even if a
+    /// user forced an older copy into service: until that one acknowledges a write, nothing is lost by going back. Two exceptions are
     /// recorded as Stale.
     /// </summary>
     private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked)

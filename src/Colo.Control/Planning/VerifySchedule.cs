@@ -3,15 +3,15 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>
-/// Says when both copies of a volume are to be compared: on request, and once in each interval. Each volume has its own moment within the
-/// interval, so that the volumes of a node do not begin together.
+/// Schedules verifies: on request, and once per interval. Each volume has its own offset in the interval, so that a node's volumes do not
+/// start together.
 /// </summary>
 public static class VerifySchedule
 {
-    /// <summary>After a comparison that did not complete. A copy that cannot be read is not read again and again.</summary>
+    /// <summary>Maximum delay after an incomplete verify. The delay avoids constantly rereading an unreadable copy.</summary>
     private static readonly TimeSpan LongestRetry = TimeSpan.FromDays(1);
 
-    /// <returns>Null: there is nothing to begin or to change.</returns>
+    /// <returns>Null if no action is needed.</returns>
     public static VolumeAction? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary)
     {
         if (primary.VerifyBytesPerSecond is not { } limit)

@@ -15,14 +15,14 @@ public abstract record VolumeAction
     /// <summary>Compare-and-swap: only while the record still is <paramref name="Expected"/>. One without an ID gets one.</summary>
     public sealed record ReplaceRecord(VolumeRecord Expected, VolumeRecord Next, string Reason) : VolumeAction;
 
-    /// <param name="MustExist">The record says that this node holds data: an empty new replica in its place would be loss.</param>
+    /// <param name="MustExist">The record says that this node holds data. Creating an empty replica instead would lose it.</param>
     public sealed record PreparePrimary(string Node, long Term, bool MustExist) : VolumeAction
     {
-        /// <summary>If the node's copy is still that of a secondary, it serves this. Null: the spec's.</summary>
+        /// <summary>The recovery point to serve if the replica is still a secondary. Null: use the spec's value.</summary>
         public RecoveryPoint? RecoveryPoint { get; init; }
     }
 
-    /// <param name="MustExist">The record says that this node holds data: an empty new replica must not pass for it.</param>
+    /// <param name="MustExist">The record says that this node holds data. Creating an empty replica instead would lose it.</param>
     public sealed record PrepareSecondary(string Node, long Term, string PrimaryNode, bool MustExist = false) : VolumeAction;
 
     /// <param name="WithoutResync">The replica will be promoted with its current content.</param>
@@ -47,13 +47,13 @@ public abstract record VolumeAction
 
     /// <summary>Begins to compare both copies, or applies the spec's limit to the comparison that is running.</summary>
     /// <param name="Id">Names the comparison. Empty: the agent names it.</param>
-    /// <param name="IsRequested">It settles a person's request.</param>
+    /// <param name="IsRequested">The action answers a user request.</param>
     public sealed record Verify(string Node, long Term, string Id = "", bool IsRequested = false) : VolumeAction;
 
     /// <summary>Asks the candidate whether it could serve as primary now. If it refuses, the record stays as it is.</summary>
-    /// <param name="Term">The one that it would serve under.</param>
+    /// <param name="Term">The term that the candidate would serve under.</param>
     /// <param name="AcceptDataLoss">
-    /// A person forces the failover. The candidate stores that, so it is known after a crash of the operator. When the former primary
+    /// A user forces the failover. The candidate stores that, so it is known after a crash of the operator. When the former primary
     /// returns, its copy is overwritten without another request.
     /// </param>
     public sealed record CheckCandidate(string Node, long Term, RecoveryPoint RecoveryPoint, bool AcceptDataLoss = false) : VolumeAction;
@@ -65,11 +65,11 @@ public abstract record VolumeAction
     /// </param>
     public sealed record Promote(string Node, long Term, RecoveryPoint RecoveryPoint, bool WaitForSecondary = false) : VolumeAction;
 
-    /// <summary>Stops serving: no write is acknowledged from here on, and every one that was is on both replicas.</summary>
+    /// <summary>Stops acknowledging writes. All acknowledged writes are on both replicas.</summary>
     public sealed record HoldWrites(string Node, long Term) : VolumeAction;
 
     /// <param name="Record">
-    /// The decision is based on it. The replica refuses if it has seen a newer one. Null: the volume itself is being deleted.
+    /// The record that the decision is based on. The replica refuses if it has seen a newer one. Null: the volume itself is being deleted.
     /// </param>
     public sealed record DeleteReplica(string Node, long Term, VolumeRecord? Record) : VolumeAction;
 

@@ -7,7 +7,7 @@ public static class VolumeConditions
 {
     public static VolumePhase PhaseOf(VolumeState state, VolumeRecord? record, ObservedReplica? primary)
     {
-        // A volume that was never in sync is being provisioned; one that was is degraded.
+        // A volume is provisioning until it is first in sync. After that it counts as degraded.
         bool isNew = record is null or { Term: 1, SecondaryState: SecondaryState.Syncing or SecondaryState.None };
         VolumePhase notYet = isNew ? VolumePhase.Provisioning : VolumePhase.Degraded;
         return state switch
@@ -28,7 +28,7 @@ public static class VolumeConditions
         };
     }
 
-    /// <summary>All condition types, each time: an absent condition says nothing.</summary>
+    /// <summary>Always returns all condition types, because an absent condition is ambiguous.</summary>
     public static IReadOnlyList<VolumeCondition> Of(VolumePlan plan, VolumeInput input)
     {
         ObservedReplica? primary = input.Record is { } record ? input.Replica(record.Primary) : null;

@@ -14,7 +14,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
     public FailoverDecision? Failover { get; private init; }
 
-    /// <summary>What a forced failover promotes.</summary>
+    /// <summary>The copy that a forced failover promotes.</summary>
     public ObservedReplica? CompleteCopy { get; private init; }
 
     public RebuildProgress? Rebuild { get; private init; }

@@ -3,7 +3,7 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>Everything that a decision is made from. No clock, no I/O: the same input gives the same plan.</summary>
-/// <param name="Record">The record; null where there is none yet.</param>
+/// <param name="Record">Null if there is no record yet.</param>
 /// <param name="Nodes">The nodes that may hold a replica. Without candidates: all nodes, in order of preference.</param>
 public sealed record VolumeInput(
     string Uid, ReplicatedVolumeSpec Spec, VolumeRecord? Record, IReadOnlyList<ObservedReplica> Nodes, VolumeIntent Intent)
@@ -17,7 +17,7 @@ public sealed record VolumeInput(
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>
-    /// The highest revision of the record that was ever seen, by this process or in a report of an agent that is silent now.
+    /// The highest revision of the record that was ever seen, by this process or in a report of an agent that is unreachable now.
     /// </summary>
     public long HighestRevision { get; init; }
 
@@ -27,18 +27,18 @@ public sealed record VolumeInput(
     /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
-    /// <summary>For how long a node must have been silent before a deletion goes on without it; null: for ever.</summary>
+    /// <summary>Time after which a deletion skips an unreachable node. Null: never.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 
     /// <summary>The size of the disk as the last status gave it; null: unknown.</summary>
     public ByteQuantity? DiskSizeBefore { get; init; }
 
-    /// <summary>The comparison of both copies that is running, or the last one; null: there was none.</summary>
+    /// <summary>The current or last verify, or null.</summary>
     public VerifyStatus? Verify { get; init; }
 
     public DateTimeOffset Now { get; init; }
 
-    /// <summary>When this control plane began to look at the volume.</summary>
+    /// <summary>The time at which this control plane first observed the volume.</summary>
     public DateTimeOffset ObservedSince { get; init; }
 
     /// <summary>Null: there is no disk yet, or no agent that has it has answered.</summary>

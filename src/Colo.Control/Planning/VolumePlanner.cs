@@ -91,7 +91,7 @@ public static class VolumePlanner
         };
     }
 
-    /// <summary>While a promoted primary commits its buffer, nothing that its agent remembers of the volume is changed.</summary>
+    /// <summary>The stored settings are not changed while a promoted primary commits its buffer.</summary>
     private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary) =>
         primary.IsPrimaryOf(record.Term)
         && primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone
@@ -119,7 +119,7 @@ public static class VolumePlanner
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
-            // Syncing, not InSync: nobody has compared the two replicas yet, and Syncing is never promoted.
+            // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
             return Act(VolumeState.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
                 new VolumeAction.CreateRecord(
                     new VolumeRecord(input.Uid, 1, primary, secondary, SecondaryState.Syncing))) with { Phase = VolumePhase.Pending };
@@ -149,9 +149,7 @@ public static class VolumePlanner
         _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
     };
 
-    /// <summary>
-    /// If the candidate refuses, the primary is asked again: what it lacked may be there by now, a pool that was mounted late for example.
-    /// </summary>
+    /// <summary>If the candidate refuses, retries the primary. It may have recovered, for example if its pool was mounted late.</summary>
     private static VolumePlan TakeOver(VolumeInput input, ObservedReplica? secondary, VolumeDiagnosis diagnosis)
     {
         VolumeRecord record = input.Record!;
@@ -179,7 +177,7 @@ public static class VolumePlanner
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
-    /// <summary>The secondary still answers writes, but its disk does not take them. Only a flush would say so.</summary>
+    /// <summary>The secondary still acknowledges writes, but its disk is failing. Only a flush would report that.</summary>
     private static bool IsFailingInSync(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
         record.SecondaryState == SecondaryState.InSync && primary is { Connected: true, Serves: true } && primary.IsPrimaryOf(record.Term)
@@ -248,7 +246,7 @@ public static class VolumePlanner
             : Wait(state, message, state == VolumeState.Protected ? IdleRecheck : BusyRecheck);
     }
 
-    /// <summary>A switchover never goes back to a checkpoint; a failover goes where it was asked to go.</summary>
+    /// <summary>A switchover never rolls back to a checkpoint. A failover uses the requested recovery point.</summary>
     private static RecoveryPoint PromotionPoint(VolumeInput input, ObservedReplica primary) => Takeover.PointFor(primary,
 
         // A takeover to a checkpoint records the former primary's copy as Stale.

@@ -35,7 +35,7 @@ public enum VolumeState
 }
 
 /// <summary>The decision of one reconcile.</summary>
-/// <param name="Actions">What to do now, in order; empty: wait.</param>
+/// <param name="Actions">The actions to run, in order. Empty: wait.</param>
 /// <param name="Message">The reason, for the status.</param>
 /// <param name="RecheckAfter">Delay until the next reconcile.</param>
 public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> Actions, string Message, TimeSpan RecheckAfter)
@@ -70,7 +70,7 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>The target of a pending switchover.</summary>
     public string? TargetPrimary { get; init; }
 
-    /// <summary>What in the spec is not, or cannot be, applied; null: nothing.</summary>
+    /// <summary>The part of the spec that is not or cannot be applied, or null.</summary>
     public UnappliedSpec? Unapplied { get; init; }
 }
 

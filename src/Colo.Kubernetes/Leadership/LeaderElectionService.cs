@@ -46,7 +46,7 @@ public sealed class LeaderElectionService
     }
 
     /// <summary>
-    /// Whether this process holds the Lease and renewed it within the deadline. Each call reads the clock, so a process that was frozen
+    /// True if this process holds the Lease and renewed it within the deadline. Each call reads the clock, so a process that was frozen
     /// sees false as soon as it resumes.
     /// </summary>
     public bool IsLeader => phase == Phase.Leading && Remaining > TimeSpan.Zero;

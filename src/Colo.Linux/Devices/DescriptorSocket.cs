@@ -27,7 +27,7 @@ public sealed record NamedDescriptors(string Name, IReadOnlyList<SafeFileHandle>
 /// A unix socket that passes descriptors from process to process (SCM_RIGHTS). All calls block. What was sent arrives even if the sender
 /// dies at once.
 /// </summary>
-/// <param name="socket">Of the type Seqpacket; owned.</param>
+/// <param name="socket">A Seqpacket socket. This instance takes ownership.</param>
 public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 {
     /// <summary>Limit per message. The kernel accepts 253.</summary>

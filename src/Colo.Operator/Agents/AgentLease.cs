@@ -5,13 +5,13 @@ namespace Colo.Operator.Agents;
 /// <summary>
 /// An agent's Lease, used for discovery and as a heartbeat. Only changes count. Its times are never compared with the local clock.
 /// </summary>
-/// <param name="Renewal">Opaque; another value than before is one more sign of life.</param>
+/// <param name="Renewal">An opaque value. Each change counts as a heartbeat.</param>
 /// <param name="IsStopping">The agent is shutting down gracefully.</param>
 public sealed record AgentLease(string Node, string GrpcAddress, string Version, string Renewal, bool IsStopping = false)
 {
     /// <summary>
-    /// Stands before the node's name. An admission policy lets an agent write only the Lease with the name of its own node, so that name
-    /// says whose Lease it is, and the holder in it must agree. Otherwise an agent could hide the death of another node.
+    /// The node's name follows this prefix. An admission policy lets an agent write only the Lease named after its node. So the name
+    /// identifies the owner, and the holder must match. Otherwise an agent could hide the failure of another node.
     /// </summary>
     public const string NamePrefix = "colo-agent-";
 
@@ -20,7 +20,7 @@ public sealed record AgentLease(string Node, string GrpcAddress, string Version,
     public const string VersionAnnotation = "colo.dev/version";
     public const string StoppingAnnotation = "colo.dev/agent-stopping";
 
-    /// <summary>Null: not an agent's, not complete yet, or one that speaks for another node.</summary>
+    /// <summary>Null if the Lease is not an agent's, is incomplete, or names another node as its holder.</summary>
     public static AgentLease? Read(V1ObjectMeta metadata, V1LeaseSpec? spec)
     {
         string? node = spec?.HolderIdentity;

@@ -76,7 +76,7 @@ public sealed class ClusterWatch : IDisposable
     public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node)
         .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
 
-    /// <summary>Ends when one of its parts ends: without the others, what it shows would be wrong for ever.</summary>
+    /// <summary>Stops when any watch stops, because the cached state would otherwise stay outdated.</summary>
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(
             token, [.. volumes.Select(v => (Func<CancellationToken, Task>)v.RunAsync), leases.RunAsync, nodes.RunAsync, ListenAsync]);

@@ -9,7 +9,7 @@ namespace Colo.Operator.Cluster;
 /// <summary>Collects placement's input from Nodes, agents and volumes. The result is cached for a second.</summary>
 public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 {
-    /// <summary>On a Node, with the value "true": no replica shall be there.</summary>
+    /// <summary>The value "true" on a Node excludes it from holding replicas.</summary>
     public const string ExcludedLabel = "colo.dev/excluded";
 
     private static readonly TimeSpan Freshness = TimeSpan.FromSeconds(1);
@@ -24,7 +24,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     private ImmutableArray<NodeFacts>? latest;
     private long madeAt;
 
-    /// <summary>Null: not all of them are known yet.</summary>
+    /// <summary>Null until all nodes are known.</summary>
     public IReadOnlyList<NodeFacts>? Facts()
     {
         if (!cluster.Synced.IsCompletedSuccessfully)
@@ -95,7 +95,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         ILookup<string, Resource<ReplicatedVolume>> secondaries =
             cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
 
-        // An agent whose Node object is missing counts while it answers: outside a cluster of kubelets there are none.
+        // A reachable agent counts even without a Node object, because a cluster without kubelets has none.
         IEnumerable<string> names =
             nodes.Keys.Union(cluster.Agents.Nodes.Where(n => cluster.Agents.Describe(n).Answers), StringComparer.Ordinal);
         return

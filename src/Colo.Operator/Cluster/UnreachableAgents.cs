@@ -12,7 +12,7 @@ internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time,
     private const int MaxNames = 3;
     private static readonly TimeSpan RenewsWithin = TimeSpan.FromSeconds(3);
 
-    /// <summary>A restart is over by then.</summary>
+    /// <summary>Longer than an agent restart.</summary>
     private static readonly TimeSpan NotAnsweringFor = TimeSpan.FromSeconds(5);
 
     private readonly ConcurrentDictionary<string, long> since = new(StringComparer.Ordinal);

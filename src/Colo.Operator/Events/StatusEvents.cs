@@ -10,7 +10,7 @@ namespace Colo.Operator.Events;
 public static class StatusEvents
 {
     /// <param name="switchingOver">The change of primary was planned.</param>
-    /// <param name="servedTerm">The last term that was seen served; null: none by this process.</param>
+    /// <param name="servedTerm">The last term in which this process saw the volume served, or null.</param>
     public static IEnumerable<VolumeEvent> Between(
         ReplicatedVolumeStatus? before, ReplicatedVolumeStatus now, bool switchingOver, long? servedTerm = null)
     {
@@ -27,7 +27,7 @@ public static class StatusEvents
         ];
     }
 
-    /// <summary>An operator that takes over in the middle of a switchover finds what it was in the condition's reason.</summary>
+    /// <summary>The condition's reason lets a new leader recognize a switchover in progress.</summary>
     public static bool WasSwitchingOver(ReplicatedVolumeStatus before) =>
         before.Conditions.Any(c => c is { Type: ConditionType.FailoverInProgress, Status: "True", Reason: "SwitchingOver" });
 

@@ -1,6 +1,5 @@
 namespace Colo.Operator.Events;
 
-/// <summary>A Kubernetes Event for a volume.</summary>
 public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
 
 /// <summary>Event reasons. Alerts depend on these names. The reasons of the condition SpecApplied are sent as Events too.</summary>
@@ -17,11 +16,11 @@ public static class EventReason
     public const string ResyncFinished = "ResyncFinished";
     public const string StaleReplicaRefused = "StaleReplicaRefused";
 
-    /// <summary>After a failover that gave up writes: the former primary is back, and its own writes are gone.</summary>
+    /// <summary>The former primary returned after a failover with data loss, and its divergent writes were discarded.</summary>
     public const string RolledBack = "RolledBack";
     public const string BufferPressure = "BufferPressure";
 
-    /// <summary>One of the seven errors, by its number and name.</summary>
+    /// <summary>One of the seven replication errors, by its number and name.</summary>
     public const string ReplicationError = "ReplicationError";
     public const string RequestFulfilled = "RequestFulfilled";
     public const string RequestRefused = "RequestRefused";

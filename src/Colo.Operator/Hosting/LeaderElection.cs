@@ -51,7 +51,7 @@ internal sealed class LeaderElection : IDisposable
     /// the Lease to expire. A leader that is still alive does no harm, because records change only by compare-and-swap.
     /// </summary>
     /// <param name="holder">NAME@NODE. The result is false without a node, or if its agent never reported.</param>
-    /// <param name="silent">For how long the Lease was not seen renewed.</param>
+    /// <param name="silent">Time since the last observed renewal of the Lease.</param>
     /// <param name="together">Maximum time between the two last heartbeats.</param>
     internal static bool HasDiedWithItsNode(string holder, TimeSpan silent, AgentWatcher agents, TimeSpan together)
     {
@@ -62,8 +62,6 @@ internal sealed class LeaderElection : IDisposable
 
     public void Dispose() => api?.Dispose();
 
-    /// <summary>
-    /// A renewal is seen up to a look later than it was made, so the Lease of a dead leader seems to fall silent later than its agent.
-    /// </summary>
+    /// <summary>A renewal is observed up to one poll late, so a dead leader's Lease appears to stop later than its agent.</summary>
     private static TimeSpan Together(TimeSpan retry) => (retry * LeaderElectionOptions.Jitter) + AgentsCadence;
 }

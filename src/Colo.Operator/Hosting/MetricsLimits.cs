@@ -26,7 +26,7 @@ internal static class MetricsLimits
     }
 
     /// <summary>
-    /// Silent connections must not keep out the kubelet, which would restart the operator: a new connection replaces one of them.
+    /// A new connection evicts an idle one. Otherwise idle connections could block the kubelet, which would restart the operator.
     /// </summary>
     public static void ReplaceConnections(this ListenOptions listen)
     {

@@ -20,7 +20,7 @@ namespace Colo.Operator.Hosting;
 /// <summary>Registers the services and endpoints of the process.</summary>
 public static class OperatorHost
 {
-    /// <param name="replace">Lets a test put its own parts in place of these.</param>
+    /// <param name="replace">Lets a test replace services.</param>
     public static WebApplication Build(OperatorOptions options, Action<IServiceCollection>? replace = null)
     {
         // There are no configuration files, so disable the file watcher.

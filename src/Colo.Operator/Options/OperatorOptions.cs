@@ -24,7 +24,7 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("true|false", "use leader election; disable it only if there is never a second operator")]
     public bool LeaderElect { get; init; } = true;
 
-    /// <summary>Short: a node's death may take the operator along with a primary.</summary>
+    /// <summary>Short, because one node failure may stop both the operator and a primary.</summary>
     [Option("TIME", "duration of the leader's Lease", Least = "2s", Most = "5m")]
     public TimeSpan LeaderLease { get; init; } = TimeSpan.FromSeconds(6);
 
@@ -58,10 +58,10 @@ public sealed class OperatorOptions : IProgramOptions
     [Option($"{ProgramLog.Text}|{ProgramLog.Json}", "log format")]
     public string LogFormat { get; init; } = ProgramLog.Text;
 
-    /// <summary>Unique among all operators that live at the same time.</summary>
+    /// <summary>Unique among all running operators.</summary>
     public string Identity => GivenIdentity.Length > 0 ? GivenIdentity : UniqueName;
 
-    /// <summary>False: the agents have their certificates from elsewhere.</summary>
+    /// <summary>False if the agents' certificates are issued externally.</summary>
     public bool SignsCertificates => SigningCertificateFile.Length > 0;
 
     public static ProgramCommand<OperatorOptions> Command() =>

@@ -5,8 +5,8 @@ namespace Colo.Operator.Quiesce;
 /// <summary>Makes a guest's filesystems consistent around a checkpoint.</summary>
 public interface IGuestQuiesce
 {
-    /// <summary>Freezes the guest of this volume; thaws it when disposed, whatever happened in between.</summary>
-    /// <exception cref="QuiesceException">it is not frozen; the message says why.</exception>
+    /// <summary>Freezes the volume's guest. Disposing the result always thaws it.</summary>
+    /// <exception cref="QuiesceException">The freeze failed.</exception>
     Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token);
 }
 

@@ -17,7 +17,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
 
     public static readonly TimeSpan ThawsItself = TimeSpan.FromSeconds(30);
 
-    /// <summary>Of an object in Kubernetes (RFC 1123 subdomain).</summary>
+    /// <summary>The limit for a Kubernetes object name (RFC 1123 subdomain).</summary>
     private const int MaxNameLength = 253;
 
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
@@ -31,7 +31,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
             ?? throw new QuiesceException(
                 $"checkpoint.quiesce is GuestAgent, but neither a label nor an annotation {InstanceKey} names the virtual machine");
 
-        // It becomes a part of a path: ".." would lead to another resource.
+        // The name becomes part of a path, in which ".." would address another resource.
         if (instance.Length > MaxNameLength || !instance.Split('.').All(VolumeRules.IsName))
         {
             throw new QuiesceException($"{InstanceKey}: '{instance}' is not a name of a virtual machine");

@@ -19,10 +19,10 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     /// <summary>A request may become possible within seconds, for example when a new operator has heard from all agents.</summary>
     private static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
 
-    /// <summary>To remove an annotation while others change the object.</summary>
+    /// <summary>Attempts to remove an annotation if writes conflict.</summary>
     private const int MaxAttempts = 5;
 
-    /// <summary>While a request waits.</summary>
+    /// <summary>Applies while a request is pending.</summary>
     public static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
@@ -32,7 +32,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         foreach (string name in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value).Select(one => one.Key)
             .ToArray())
         {
-            session.Unwritten.Remove(name); // it was taken back, or is another request by now
+            session.Unwritten.Remove(name); // the request was withdrawn or replaced
         }
 
         return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.TakenRequests)

@@ -8,13 +8,13 @@ namespace Colo.Operator.Requests;
 /// <summary>Annotations that carry user requests. The operator removes them when it has answered.</summary>
 public static class RequestAnnotation
 {
-    /// <summary>The node that shall become primary without loss.</summary>
+    /// <summary>The target node of a lossless switchover.</summary>
     public const string Switchover = "colo.dev/switchover";
 
-    /// <summary>Any token: a checkpoint now.</summary>
+    /// <summary>Any value requests an immediate checkpoint.</summary>
     public const string Checkpoint = "colo.dev/checkpoint";
 
-    /// <summary>The term that the person saw.</summary>
+    /// <summary>The term that the user saw.</summary>
     public const string Failover = "colo.dev/failover";
 
     /// <summary>Failover option. The value is the volume's UID, which confirms that writes may be lost.</summary>
@@ -26,13 +26,13 @@ public static class RequestAnnotation
     /// <summary>The node whose replica gets a full resync.</summary>
     public const string Resync = "colo.dev/resync";
 
-    /// <summary>Any token: compare both copies now. It names the comparison in status.verify.</summary>
+    /// <summary>Any value requests an immediate verify, and becomes its ID in status.verify.</summary>
     public const string Verify = "colo.dev/verify";
 
     /// <summary>Appended to a request's annotation: when it was made (RFC 3339).</summary>
     public const string RequestedAt = ".requested-at";
 
-    /// <summary>The annotations that go when this request is settled.</summary>
+    /// <summary>The annotations to remove when this request is answered.</summary>
     public static IReadOnlyList<string> Of(string name) => name switch
     {
         RequestName.Switchover => [Switchover, Switchover + RequestedAt],
@@ -57,14 +57,14 @@ public static class RequestName
 /// <summary>The result of a request, for status.lastRequest and an Event.</summary>
 public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string Message)
 {
-    /// <summary>The annotation's value when the request was judged. If it has another value later, that is a new request.</summary>
+    /// <summary>The annotation's value when the request was evaluated. If it has another value later, that is a new request.</summary>
     public string Value { get; init; } = "";
 }
 
 /// <summary>The user requests in a volume's annotations. Each reconcile parses them again.</summary>
 public sealed record VolumeRequests
 {
-    /// <summary>No name in Kubernetes is longer. What follows is cut off, so that it fills neither logs nor Events.</summary>
+    /// <summary>The longest Kubernetes name. Longer values are truncated, so that they cannot flood logs or Events.</summary>
     private const int MaxValueLength = 253;
 
     public string? SwitchOverTo { get; private init; }
@@ -82,7 +82,7 @@ public sealed record VolumeRequests
     /// <summary>Invalid or expired requests. They are refused at once.</summary>
     public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
 
-    /// <param name="taken">Requests that this process has read before they expired. It goes on with them, however long they take.</param>
+    /// <param name="taken">Requests that this process read before they expired. These no longer expire.</param>
     public static VolumeRequests Read(IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, ISet<string> taken)
     {
         string? Value(string key) => annotations is not null && annotations.TryGetValue(key, out string? value)
@@ -134,7 +134,7 @@ public sealed record VolumeRequests
         return read;
     }
 
-    /// <summary>All but those that were carried out.</summary>
+    /// <summary>Excludes requests that have already run.</summary>
     public VolumeRequests Without(ICollection<string> names) => names.Count == 0 ? this : this with
     {
         SwitchOverTo = names.Contains(RequestName.Switchover) ? null : SwitchOverTo,
@@ -155,7 +155,7 @@ public sealed record VolumeRequests
         Delete = isBeingDeleted,
     };
 
-    /// <summary>It is repeated in logs, Events and on terminals.</summary>
+    /// <summary>Sanitizes a value that appears in logs, Events and terminals.</summary>
     private static string Clean(string value)
     {
         string text = value.Trim();

@@ -8,7 +8,7 @@ namespace Colo.Operator.Status;
 /// </summary>
 public static class StatusDiff
 {
-    /// <summary>A copy's progress is worth a write in steps of this many per cent.</summary>
+    /// <summary>Progress causes a status write in steps of this many percent.</summary>
     private const double ProgressStep = 10;
 
     public static bool Differs(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now) => Of(before) != Of(now);

@@ -17,7 +17,7 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
 
     /// <returns>The certificate in PEM. Only the public key comes from the request.</returns>
     /// <exception cref="CryptographicException">The CA files are invalid.</exception>
-    /// <exception cref="IOException">they cannot be read.</exception>
+    /// <exception cref="IOException">The CA files cannot be read.</exception>
     public string Sign(PublicKey key, string node)
     {
         using X509Certificate2 authority = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);
@@ -41,7 +41,7 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
             throw new CryptographicException($"the authority of {certificateFile} was valid until {last.UtcDateTime:u}");
         }
 
-        // Positive, and never one that was given before.
+        // The serial number must be positive and unique.
         byte[] serial = RandomNumberGenerator.GetBytes(SerialBytes);
         serial[0] = (byte)((serial[0] & 0x7f) | 1);
         using X509Certificate2 signed =

@@ -12,11 +12,11 @@ namespace Colo.Operator.Tls;
 /// <summary>
 /// Gives each node's agent a certificate of its own: approves and signs every CertificateSigningRequest for
 /// <see cref="AgentCertificates.Signer"/>, or denies it with the reason. A request that another party has denied stays denied. One that a
-/// person approved is signed only if it is valid. Runs while this operator leads.
+/// user approved is signed only if it is valid. Runs while this operator leads.
 /// </summary>
 /// <remarks>
-/// The requests are read page by page and not kept. So the operator's memory does not depend on how many there are: an agent in the wrong
-/// hands can make as many as it likes, and Kubernetes keeps them for an hour.
+/// Requests are paged and not cached, which bounds the operator's memory. A compromised agent can create any number of them, and Kubernetes
+/// keeps them for an hour.
 /// </remarks>
 internal sealed class AgentCertificateSigner(
     IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<AgentCertificateSigner> log)
@@ -29,12 +29,11 @@ internal sealed class AgentCertificateSigner(
     private const int PageSize = 10;
 
     /// <summary>
-    /// Requests of one pod that are answered in one pass. An agent waits for one at a time. The others must not wait for one that makes
-    /// thousands.
+    /// Limit per pod and pass, so that a flood from one agent cannot delay the others. An agent needs only one request at a time.
     /// </summary>
     private const int MaxAnswersPerPod = 3;
 
-    /// <summary>Between two passes. An agent without a certificate waits for it, once in the life of its node.</summary>
+    /// <summary>Delay between passes. An agent waits for it only for its node's first certificate.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private static readonly ListOptions AgentRequests = new() { FieldSelector = $"spec.signerName={AgentCertificates.Signer}" };
@@ -55,14 +54,14 @@ internal sealed class AgentCertificateSigner(
                 long start = time.GetTimestamp();
                 await AnswerAllAsync(token);
 
-                // At most half of the time, however many requests there are: reading them all costs the API server something too.
+                // Spend at most half of the time on passes, because listing many requests loads the API server.
                 TimeSpan took = time.GetElapsedTime(start);
                 await Task.Delay(took > Interval ? took : Interval, time, token);
             }
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
-            // The next leader answers what is still open.
+            // The next leader answers the pending requests.
         }
     }
 
@@ -88,7 +87,7 @@ internal sealed class AgentCertificateSigner(
             error = e.Message;
         }
 
-        // One line for each change: this runs every second.
+        // Log only changes, because this runs every second.
         if (error != lastError && error.Length > 0)
         {
             log.CertificateRequestsNotAnswered(Printable.Of(error, maxLength: 1000));
@@ -97,7 +96,7 @@ internal sealed class AgentCertificateSigner(
         lastError = error;
     }
 
-    /// <returns>Why it is still open. The next pass tries it again.</returns>
+    /// <returns>The reason that the request is still pending. The next pass retries it.</returns>
     private async Task<string?> TryAnswerAsync(Resource<V1CertificateSigningRequest> request, CancellationToken token)
     {
         try
@@ -112,7 +111,7 @@ internal sealed class AgentCertificateSigner(
         }
         catch (Exception e) when (e is not OutOfMemoryException && !token.IsCancellationRequested)
         {
-            // No request, whatever is in it, may end the operator.
+            // A malformed request must never crash the operator.
             return $"{request.Key.Name}: {e.Message}";
         }
     }
@@ -144,7 +143,7 @@ internal sealed class AgentCertificateSigner(
     private static bool Has(V1CertificateSigningRequest request, string condition) =>
         request.Status?.Conditions?.Any(c => c.Type == condition) == true;
 
-    /// <summary>At the version that was read: an earlier decision of another party holds.</summary>
+    /// <summary>Writes with the resource version that was read, so that another party's earlier decision is kept.</summary>
     private Task<Resource<V1CertificateSigningRequest>> DecideAsync(
         Resource<V1CertificateSigningRequest> found, string condition, string reason, string message, string subresource,
         CancellationToken token)
@@ -169,7 +168,7 @@ internal sealed class AgentCertificateSigner(
         }
         catch (Exception e) when (e is CryptographicException or IOException or UnauthorizedAccessException)
         {
-            // It is tried again. The agent goes on with the certificate that it has.
+            // The request is retried. Meanwhile the agent keeps its current certificate.
             throw new IOException(
                 $"the certificate of {node} is not signed: {options.SigningCertificateFile}, {options.SigningKeyFile}: {e.Message}", e);
         }

@@ -67,7 +67,7 @@ internal sealed class AgentRequest
     }
 
     /// <summary>Why the request is denied for this pod. Null: it is allowed.</summary>
-    /// <param name="pod">Read for this decision; null: there is none.</param>
+    /// <param name="pod">The freshly read pod, or null if it does not exist.</param>
     /// <param name="account">Name of the agents' service account.</param>
     public string? RefusalFor(V1Pod? pod, string account)
     {
@@ -87,7 +87,7 @@ internal sealed class AgentRequest
             : $"the pod {Pod} may have a certificate for {needed}, not for {(names.Length == 0 ? "no DNS name" : string.Join(", ", names))}";
     }
 
-    /// <summary>The pod whose token made the request, by the API server's word; null: the token belongs to no pod.</summary>
+    /// <summary>The requesting pod, as authenticated by the API server. Null if the token is not bound to a pod.</summary>
     public static string? PodOf(V1CertificateSigningRequestSpec spec) => Single(spec, PodName);
 
     private static string? RefusalOf(PublicKey key)

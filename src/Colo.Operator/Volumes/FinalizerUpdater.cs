@@ -55,7 +55,7 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
             ReportLeftover(session.Volume, node, outcome);
         }
 
-        // All in one patch, with those of nodes that do not exist.
+        // Remove all finalizers in one patch, including those of nonexistent nodes.
         session.Wrote(await patcher.RemoveAsync(session.Volume, VolumeFinalizers.IsOurs, token));
     }
 

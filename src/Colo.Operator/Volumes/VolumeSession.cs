@@ -31,9 +31,7 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>See <see cref="Requests.VolumeRequests.Read"/>.</summary>
     public HashSet<string> TakenRequests { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>
-    /// By the name of a request: its annotation's value, and the answer that could not be written yet. It is not carried out again.
-    /// </summary>
+    /// <summary>Annotation values and unwritten answers, by request name. These requests do not run again.</summary>
     public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The last term in which this process saw the volume Ready.</summary>
@@ -48,10 +46,10 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>Keys of the Events that are sent only once.</summary>
     public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>How long the volume waits now because too many others wait for the same node; zero: it does not.</summary>
+    /// <summary>The current delay because too many workers wait for the same node. Zero: not postponed.</summary>
     public TimeSpan RetryDelay { get; set; }
 
-    /// <summary>As last logged.</summary>
+    /// <summary>The last logged state.</summary>
     public string? State { get; set; }
 
     /// <summary>The informer's object, or the result of a later write by this process.</summary>
@@ -62,7 +60,7 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public void Begin(Resource<ReplicatedVolume> fromInformer)
     {
-        // The informer may lag behind our own write; once it moves it shows that write, or a later one.
+        // The informer may lag behind our write. Its next update shows that write or a later one.
         if (!ReferenceEquals(informed, fromInformer))
         {
             informed = fromInformer;

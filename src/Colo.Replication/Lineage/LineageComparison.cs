@@ -1,6 +1,6 @@
 namespace Colo.Replication;
 
-/// <summary>What must be done to make a secondary equal to its primary.</summary>
+/// <summary>The action needed to bring a secondary in sync with its primary.</summary>
 public enum LineageVerdict
 {
     /// <summary>Both have the same generation. They differ at most in writes that were in flight at a crash.</summary>

@@ -132,11 +132,13 @@ public sealed record LineageRecord
 
 public readonly record struct OtherCopy(string Node, GenerationId Content);
 
-/// <summary>What a secondary reports to the primary that attaches it.</summary>
+/// <summary>A secondary's report to the primary that attaches it.</summary>
 /// <param name="Dirty">Grains that may differ from its generation, because it wrote them as a primary. Null if there are none.</param>
 public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap? Dirty);
 
-/// <summary>What a primary sends to a secondary before the first write. The secondary stores it durably before it answers.</summary>
+/// <summary>
+/// The message that a primary sends to a secondary before the first write. The secondary stores it durably before it answers.
+/// </summary>
 /// <param name="From">The generation assigned to the secondary's current content.</param>
 /// <param name="To">The secondary's generation after the checkpoint that ends the resync.</param>
 /// <param name="IsEqual">The secondary already has that content, so nothing is copied.</param>
@@ -152,6 +154,6 @@ public sealed record LineageAnnouncement(
     /// <summary>See <see cref="LineageRecord.Copy"/>.</summary>
     public GenerationId PrimaryCopy { get; init; }
 
-    /// <summary>What the primary knows of the copies on other nodes; an older agent sends none.</summary>
+    /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
 }

@@ -437,7 +437,7 @@ public sealed class ReplicaLineage
     }
 }
 
-/// <summary>What an attach means for the lineage.</summary>
+/// <summary>The effect of an attach on the lineage.</summary>
 internal enum AttachPlan
 {
     /// <summary>The record says InSync and stays so, also during a recopy. No generation begins.</summary>

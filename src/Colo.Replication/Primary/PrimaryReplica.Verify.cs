@@ -362,12 +362,12 @@ public sealed partial class PrimaryReplica
 
         public long DifferentBytes { get; private set; }
 
-        /// <summary>What only one disk could read.</summary>
+        /// <summary>Bytes that only one disk could read.</summary>
         public long RepairedBytes { get; set; }
 
         public bool HasReported { get; set; }
 
-        /// <summary>What neither disk can read.</summary>
+        /// <summary>Bytes that neither disk can read.</summary>
         public long LostBytes { get; private set; }
 
         public long? FirstLost { get; private set; }

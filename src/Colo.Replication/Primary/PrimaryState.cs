@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Whether and how a primary serves its guest.</summary>
+/// <summary>The primary's mode of serving its guest.</summary>
 public enum ServeState
 {
     /// <summary>Holds all I/O until the arbiter has confirmed that the term still stands.</summary>

@@ -49,7 +49,7 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
             long rate = limit.BytesPerSecond;
             if (rate != countedRate)
             {
-                // What was sent under another limit neither slows this one down nor speeds it up.
+                // Bytes sent under a previous limit do not count toward the new one.
                 (countedRate, countedSince, countedBytes) = (rate, time.GetTimestamp(), 0);
             }
 

@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// What a replica reports. These members run without the gate.
+// Status reporting. These members run without the gate.
 public sealed partial class Replica
 {
     public VolumeStatus Status()

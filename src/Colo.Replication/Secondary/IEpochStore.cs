@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>What the secondary's buffers mean after a restart.</summary>
+/// <summary>Determines how the secondary's buffers are interpreted after a restart.</summary>
 public enum EpochPhase
 {
     /// <summary>No epoch was recorded. The buffers hold nothing.</summary>

@@ -15,7 +15,7 @@ public sealed partial class SecondaryReplica
     public bool HoldsCheckpoint { get; private set; }
 
     /// <summary>
-    /// Whether the secondary preserves the last checkpoint by copy-before-write. If false, the buffers stay empty and only LatestWrite is
+    /// True if the secondary preserves the last checkpoint by copy-before-write. If false, the buffers stay empty and only LatestWrite is
     /// possible. A resync preserves the older content either way. A change applies at the next checkpoint or start.
     /// </summary>
     public bool KeepsCheckpoint { get; set; }

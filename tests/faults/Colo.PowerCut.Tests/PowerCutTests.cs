@@ -13,7 +13,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     private const long SizeBytes = 4 << 20;
     private const long ExtentBytes = 4 << 20;
 
-    /// <summary>Cuts of each recording where nobody says otherwise; a minute, with the recordings.</summary>
+    /// <summary>Default number of power cuts per recording. The run takes a minute, including the recordings.</summary>
     private const int UsualPoints = 60;
     private const string PointsVariable = "COLO_POWERCUT_POINTS";
 

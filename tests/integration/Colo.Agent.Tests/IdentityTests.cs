@@ -39,7 +39,7 @@ public sealed class IdentityTests : IDisposable
     public async Task A_primary_does_not_write_to_another_nodes_agent_in_its_secondarys_place()
     {
         await using AgentUnderTest a = await StartAsync("a", NodeA);
-        await using AgentUnderTest b = await StartAsync("b", NodeC); // somebody with c's certificate where b is looked for
+        await using AgentUnderTest b = await StartAsync("b", NodeC); // an impostor at b's address, with c's certificate
         RpcException refused = await Should.ThrowAsync<RpcException>(() => ReplicateAsync(a, b));
         refused.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
         refused.Status.Detail.ShouldContain("its certificate is for c.colo-agent, but must be for colo-agent or b.colo-agent");

@@ -4,7 +4,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>What a user of the node who is not root can read or change. Needs root, to become one.</summary>
+/// <summary>Checks the access of a non-root user on the node. Needs root to switch users.</summary>
 public sealed class OtherUserTests
 {
     private const string Stranger = "4321";

@@ -108,7 +108,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await File.WriteAllTextAsync(directory.File("boot_id"), id + "\n");
     }
 
-    /// <summary>Its disk holds 0x11 after that. The guest was told that it holds 0x22.</summary>
+    /// <summary>Afterwards the disk holds 0x11, although a write of 0x22 was acknowledged.</summary>
     private async Task<string> LosePowerAfterAnUnflushedWriteAsync()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");

@@ -8,7 +8,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>What surrounds the calls: health, reflection, metrics, Watch, logs, shutdown.</summary>
+/// <summary>The agent's supporting features: health, reflection, metrics, Watch, logs, shutdown.</summary>
 public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
 {
     private AgentPair Pair => fixture.Pair;

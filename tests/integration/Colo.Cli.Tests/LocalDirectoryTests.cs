@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Cli.Tests;
 
-/// <summary>Another user of the machine was there first. Needs root, to become one.</summary>
+/// <summary>Another local user created the directories first. Needs root to switch users.</summary>
 public sealed class LocalDirectoryTests
 {
     [Theory]

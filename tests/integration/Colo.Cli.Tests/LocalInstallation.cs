@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Cli.Tests;
 
-/// <summary>One `coloctl local` of a test's own: real processes, in a directory that is gone at the end.</summary>
+/// <summary>A private `coloctl local` installation with real processes in a temporary directory.</summary>
 internal sealed class LocalInstallation : IAsyncDisposable
 {
     private static readonly string Coloctl = Testing.Local.Built.Program("Colo.Cli", "coloctl");
@@ -55,7 +55,7 @@ internal sealed class LocalInstallation : IAsyncDisposable
 
     public string AgentPid(string node) => File.ReadAllText(Path.Combine(State, node, "agent.pid"));
 
-    /// <summary>qemu-io ends with an error where a byte differs.</summary>
+    /// <summary>qemu-io fails if a byte differs.</summary>
     public async Task ShouldReadAsync(int pattern, string offset, string length)
     {
         ToolResult read = await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} {offset} {length}", await GuestUriAsync());

@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Cli.Tests;
 
-/// <summary>Real agents, a real control loop, and clients that nobody here wrote.</summary>
+/// <summary>Uses real agents, a real control loop and third-party clients.</summary>
 public sealed class LocalTests
 {
     [Fact]

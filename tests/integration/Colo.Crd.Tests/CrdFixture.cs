@@ -16,7 +16,7 @@ public abstract class CrdFixture : IAsyncLifetime
 
     public Kubectl Admin => Server.Admin;
 
-    /// <summary>Whether the server evaluates CEL rules. Kubernetes 1.20 drops them from the CRD.</summary>
+    /// <summary>True if the server evaluates CEL rules. Kubernetes 1.20 drops them from the CRD.</summary>
     public bool KnowsRules { get; private set; }
 
     public static string File { get; } = Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");

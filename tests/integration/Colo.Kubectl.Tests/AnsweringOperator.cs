@@ -6,8 +6,7 @@ using Colo.Testing.Kube;
 namespace Colo.KubectlTests;
 
 /// <summary>
-/// Plays the operator for one volume, through the real API: waits for one request, says in status.lastRequest what came of it, and removes
-/// its annotations.
+/// Fakes the operator through the real API: waits for one request, writes its result to status.lastRequest, and removes its annotations.
 /// </summary>
 internal sealed class AnsweringOperator(KubeApiServer server, string @namespace, string volume)
 {
@@ -15,8 +14,8 @@ internal sealed class AnsweringOperator(KubeApiServer server, string @namespace,
     private readonly ObjectKey key = new(@namespace, volume);
 
     /// <param name="verb">The request to wait for.</param>
-    /// <param name="status">More of the status, set with the outcome.</param>
-    /// <returns>The annotations as they were.</returns>
+    /// <param name="status">Additional status fields to write with the result.</param>
+    /// <returns>The annotations before their removal.</returns>
     public async Task<JsonObject> AnswerAsync(string verb, string outcome, string message, JsonObject? status = null)
     {
         JsonObject annotations = await UntilAskedAsync(verb);

@@ -26,7 +26,7 @@ public sealed class ColoCluster : IAsyncLifetime
         await InstallCrdAsync(Server);
     }
 
-    /// <summary>The one without CEL rules, which this API server does not know.</summary>
+    /// <summary>Installs the CRD without CEL rules, which this API server does not support.</summary>
     internal static async Task InstallCrdAsync(KubeApiServer server)
     {
         await server.Admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));

@@ -4,17 +4,19 @@ using Colo.Testing.Local;
 
 namespace Colo.KubectlTests;
 
-/// <summary>coloctl as one user of one cluster, in one namespace; by its own name, or called by kubectl.</summary>
+/// <summary>Runs coloctl as one user in one namespace, directly or as a kubectl plugin.</summary>
 internal sealed class Coloctl(string kubeconfig, string @namespace)
 {
-    /// <summary>From its own folder: beside the operator, whose framework has more in it, some of its libraries are left out.</summary>
+    /// <summary>
+    /// Runs from its own output folder. The copy beside the operator lacks libraries that the operator's framework provides.
+    /// </summary>
     public static readonly string Program = Built.Program("Colo.Cli", "coloctl");
 
     public string Namespace => @namespace;
 
     public string CommandLine(string arguments) => $"{Program} {arguments} --kubeconfig {kubeconfig} -n {@namespace}";
 
-    /// <summary>Without -n where <paramref name="arguments"/> say which namespaces.</summary>
+    /// <summary>Omits -n if <paramref name="arguments"/> select the namespaces.</summary>
     public Task<ToolResult> RunAsync(params string[] arguments) => RunWithAsync([], arguments);
 
     public async Task<ToolResult> RunWithAsync(Dictionary<string, string> environment, params string[] arguments)

@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.KubectlTests;
 
-/// <summary>Each thing that can be wrong is one sentence, and an exit code.</summary>
+/// <summary>Each failure produces a one-sentence message and an exit code.</summary>
 public sealed class FaultTests(ColoCluster cluster)
 {
     [Fact]

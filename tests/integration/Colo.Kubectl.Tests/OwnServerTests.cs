@@ -3,7 +3,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.KubectlTests;
 
-/// <summary>What needs a server of its own: without the CRD, stopped in the middle, without or with an operator's Lease.</summary>
+/// <summary>Tests that need their own API server: a missing CRD, an outage, and a missing or present operator Lease.</summary>
 public sealed class OwnServerTests
 {
     [Fact]

@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.KubectlTests;
 
-/// <summary>The whole way: coloctl, the real API server, a real operator with the chart's rights, real agents.</summary>
+/// <summary>End to end: coloctl, the real API server, a real operator with the chart's rights, real agents.</summary>
 public sealed class RealOperatorTests(ColoCluster kube)
 {
     [Fact]

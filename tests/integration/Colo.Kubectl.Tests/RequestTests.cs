@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.KubectlTests;
 
-/// <summary>Requests through the real API server; the operator's part is played here.</summary>
+/// <summary>Sends requests through the real API server to a fake operator.</summary>
 public sealed class RequestTests(ColoCluster cluster)
 {
     [Theory]

@@ -2,7 +2,7 @@ using Colo.Testing;
 
 namespace Colo.KubectlTests;
 
-/// <summary>What a person sees on a terminal, and what a program sees in a pipe.</summary>
+/// <summary>Output on a terminal and in a pipe.</summary>
 public sealed class TerminalTests(ColoCluster cluster)
 {
     private const string Green = "38;5;2m";

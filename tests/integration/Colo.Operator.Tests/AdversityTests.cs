@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>What goes wrong around an installation: clocks, versions.</summary>
+/// <summary>Clock skew and version skew.</summary>
 public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     protected override IReadOnlyList<string> Letters => [];
@@ -20,7 +20,7 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         await guest.WaitForWritesAsync(200, "a guest writes");
         (await RenewTimeAsync("a") - await RenewTimeAsync("b")).ShouldBeGreaterThan(TimeSpan.FromDays(1), "the agents' clocks are that wrong");
 
-        // A Lease seen to be renewed, a heartbeat heard: time enough for each clock to be taken seriously, if one were.
+        // Wait for a Lease renewal and a heartbeat, so that any reliance on a skewed clock would show.
         await Task.Delay(TimeSpan.FromSeconds(6));
         (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
         (await PairAsync()).ShouldBe((primary, secondary));

@@ -76,7 +76,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         await GivenAsync("a", "");
         string first = File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt"));
 
-        // No operator: whoever starts with a good certificate needs nobody.
+        // An agent with a valid certificate starts without an operator.
         await signer.KillAsync();
         await agent.KillAsync();
         agent.Launch();
@@ -98,7 +98,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         renewed.NotAfter.ShouldBeGreaterThan(DateTime.Now);
     }
 
-    /// <summary>An agent in the wrong hands has made more requests than are answered in one pass, or read at once.</summary>
+    /// <summary>A compromised agent creates more requests than fit in one pass or one page.</summary>
     [Fact]
     public async Task A_flood_of_requests_keeps_no_other_agent_from_its_certificate()
     {
@@ -166,8 +166,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         $"--signing-certificate-file={directory.File("operator")}/ca.crt", $"--signing-key-file={directory.File("authority.key")}",
         "--agent-service-account=colo-agent");
 
-    /// <param name="letter">Of the node that it says it is.</param>
-    /// <param name="podOnNode">Of the node that its pod is on; null: its token is of no pod.</param>
+    /// <param name="letter">The node that the agent claims to be on.</param>
+    /// <param name="podOnNode">The node of the agent's pod. Null if its token is not bound to a pod.</param>
     private async Task<AgentUnderTest> AddAgentAsync(string letter, string? podOnNode)
     {
         string? pod = null;

@@ -8,7 +8,7 @@ using k8s.Models;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>Which requests for a certificate are refused, and what is in one that is given.</summary>
+/// <summary>Validation of certificate requests, and the content of issued certificates.</summary>
 public sealed class AgentRequestTests : IDisposable
 {
     private const string Account = "system:serviceaccount:colo-system:colo-operator-agent";

@@ -3,7 +3,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>An API server that goes away, and what guests notice of it.</summary>
+/// <summary>The effect of an API server outage on guests.</summary>
 public sealed class ApiOutageTests
 {
     /// <summary>Long enough for a write that is not held to be answered many times.</summary>

@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>Operators that die: after each single step, at random moments, as leaders.</summary>
+/// <summary>Kills operators after each step, at random times, and while they lead.</summary>
 public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     private const int MostLives = 60;
@@ -113,8 +113,10 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
     private Func<Task<bool>> PhaseIs(string phase) => async () => await Cluster.StatusAsync("v", "phase") == phase;
 
-    /// <summary>One operator after the other until the goal is reached. Each lives for one step; where a round's steps belong together (a
-    /// checkpoint and the release after it), for one to <paramref name="longest"/> in turn.</summary>
+    /// <summary>
+    /// Starts operators in sequence until the goal is reached. Each runs one step. If steps belong together (a checkpoint and the following
+    /// release), the number of steps cycles from one to <paramref name="longest"/>.
+    /// </summary>
     private async Task LiveAsync(string what, Func<Task<bool>> isReached, int longest = 1)
     {
         for (int life = 1; life <= MostLives; life++)

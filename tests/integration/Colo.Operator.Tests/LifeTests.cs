@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>The life of a volume, with real agents and a real API server: made, protected, failed over, moved, deleted.</summary>
+/// <summary>The life of a volume, with real agents and a real API server: created, protected, failed over, moved, deleted.</summary>
 public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     [Fact]

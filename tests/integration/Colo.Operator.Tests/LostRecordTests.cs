@@ -8,7 +8,7 @@ namespace Colo.Operator.Tests;
 /// <summary>The record of a volume is part of its status. Any tool with the right to write a status can remove it.</summary>
 public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
-    /// <summary>Two of them are room for another, empty pair.</summary>
+    /// <summary>The two spare nodes could hold a new, empty pair of replicas.</summary>
     protected override IReadOnlyList<string> Letters => ["a", "b", "x", "y"];
 
     [Fact]

@@ -5,7 +5,7 @@ using Colo.Testing;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>The kubelet restarts an operator whose probe fails. Strangers must not be able to bring that about.</summary>
+/// <summary>The kubelet restarts an operator whose probe fails. Unauthenticated clients must not be able to cause that.</summary>
 public sealed class ProbeTests
 {
     private const int Connections = 256;

@@ -3,7 +3,7 @@ using Colo.Operator.Requests;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>A request that waited for an operator must not surprise the person who made it.</summary>
+/// <summary>A request that waited for an operator must not surprise the user who made it.</summary>
 public sealed class RequestExpiryTests
 {
     private static readonly DateTimeOffset Made = new(2026, 1, 1, 12, 0, 0, TimeSpan.Zero);

@@ -5,7 +5,7 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>What people ask for by annotations, and specs that cannot be.</summary>
+/// <summary>Requests by annotation, and invalid specs.</summary>
 public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     [Fact]
@@ -34,7 +34,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
         (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(primary);
         await Cluster.PhaseAsync("v", "Protected");
 
-        // More than once: the agent changes the record while the operator writes its answer, or not.
+        // Repeat, because the agent's record change races with the operator's answer.
         for (int i = 0; i < 5; i++)
         {
             await Cluster.AnnotateAsync("v", $"colo.dev/resync={secondary}");

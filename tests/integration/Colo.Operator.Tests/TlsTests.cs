@@ -6,8 +6,8 @@ using Colo.Testing.Tls;
 namespace Colo.Operator.Tests;
 
 /// <summary>
-/// Certificates gone wrong under a volume in use: each node has its own (NODE.colo-agent), and one of the parties comes back with one that
-/// nobody can believe. The volume says so, and why; no acknowledged write is lost; a mended secret is enough, without a restart.
+/// One party restarts with an invalid certificate while a volume is in use. Each node has its own certificate (NODE.colo-agent). The status
+/// reports the cause, no acknowledged write is lost, and fixing the Secret is enough, without a restart.
 /// </summary>
 public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {

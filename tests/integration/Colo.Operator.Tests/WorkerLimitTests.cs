@@ -63,8 +63,8 @@ public sealed class WorkerLimitTests
         }
     }
 
-    /// <summary>Each for another namespace.</summary>
-    /// <returns>For whom too many wait.</returns>
+    /// <summary>Takes each slot for a different namespace.</summary>
+    /// <returns>The node or namespace whose limit is reached.</returns>
     private string? Fill(string node, VolumeState state, int most)
     {
         for (int i = 0; i < most; i++)

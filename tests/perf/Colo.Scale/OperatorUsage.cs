@@ -4,7 +4,7 @@ using Colo.Testing;
 
 namespace Colo.Scale;
 
-/// <summary>What the operator has used and done since its start.</summary>
+/// <summary>The operator's resource usage and activity since its start.</summary>
 /// <param name="CpuSeconds">User and system time of the process.</param>
 /// <param name="ApiCalls">Requests to the API server, by the operator's own count.</param>
 internal sealed partial record OperatorUsage(double CpuSeconds, long ResidentBytes, double ApiCalls)

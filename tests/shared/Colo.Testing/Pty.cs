@@ -3,7 +3,7 @@ namespace Colo.Testing;
 /// <summary>Runs a program on a pseudo-terminal, using script(1). The output includes all escape sequences.</summary>
 public static class Pty
 {
-    /// <summary>What a terminal sends for Ctrl-C.</summary>
+    /// <summary>The character that a terminal sends for Ctrl-C.</summary>
     private const char Interrupt = '\x03';
 
     /// <param name="command">A shell command line.</param>

@@ -10,7 +10,7 @@ internal sealed class Interleavings
 
     private readonly int maxPreemptions;
 
-    /// <summary>What was decided at each point of the present run: the option taken, and how many there were.</summary>
+    /// <summary>The decision at each point of the present run: the option taken, and how many there were.</summary>
     private readonly List<(int Taken, int Options)> decisions = [];
     private readonly List<string> steps = [];
     private readonly SemaphoreSlim ended = new(0);

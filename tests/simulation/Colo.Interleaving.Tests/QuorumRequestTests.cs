@@ -59,7 +59,7 @@ public sealed class QuorumRequestTests
             request.Finish(request.Local != BlockStatus.Ok ? request.Local : request.Remote);
     }
 
-    /// <summary>What a disk or a connection answers later, on its own thread.</summary>
+    /// <summary>A result that a disk or connection completes later, on its own thread.</summary>
     private sealed class Answer(BlockStatus status) : IValueTaskSource<BlockStatus>
     {
         private ManualResetValueTaskSourceCore<BlockStatus> source;

@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Linux.Tests;
 
-/// <summary>What another user of the machine can do with files and directories of this user. Needs root, to become others.</summary>
+/// <summary>Checks other local users' access to this user's files and directories. Needs root to switch users.</summary>
 [SupportedOSPlatform("linux")]
 public sealed class PrivateDirectoryTests : IDisposable
 {

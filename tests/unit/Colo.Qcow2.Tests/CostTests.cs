@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Qcow2.Tests;
 
-/// <summary>What a copy-before-write buffer pays for: writes to the file, and memory, per request.</summary>
+/// <summary>The cost of a copy-before-write buffer per request: file writes and memory.</summary>
 public class CostTests
 {
     private const long OneTebibyte = 1L << 40;

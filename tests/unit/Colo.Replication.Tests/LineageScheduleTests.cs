@@ -151,7 +151,9 @@ public sealed class LineageScheduleTests
         await pair.OpenSecondaryAsync(node);
     }
 
-    /// <summary>What each slot may hold: the newest acknowledged number, and those that were in flight when something died.</summary>
+    /// <summary>
+    /// The values that each slot may hold: the newest acknowledged number, and those that were in flight when something died.
+    /// </summary>
     private sealed class History
     {
         private readonly HashSet<byte>[] allowed = [.. Enumerable.Range(0, Slots).Select(_ => new HashSet<byte> { 0 })];
@@ -231,7 +233,7 @@ public sealed class LineageScheduleTests
                 content.Distinct().Count().ShouldBe(1, $"slot {slot} is torn");
                 allowed[slot].ShouldContain(content[0], $"slot {slot}");
 
-                // What was read once does not change any more.
+                // A value must not change once it has been read.
                 allowed[slot] = [content[0]];
                 durable[slot] = [.. durable[slot], content[0]];
             }

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Replication;
 
 /// <summary>
-/// What a replica gets from its node: files, connections, listeners and the record. The agent supplies real ones. The simulator
-/// supplies its own, so that it runs the code of this folder and not a copy of it.
+/// The resources that a replica gets from its node: files, connections, listeners and the record. The agent supplies real ones. The
+/// simulator supplies its own, so that it runs the code of this folder and not a copy of it.
 /// </summary>
 public interface IReplicaEnvironment
 {

@@ -10,11 +10,11 @@ public sealed record SystemCall(string Name, string[] Arguments, int Begin)
 
     public int End { get; init; } = Never;
 
-    /// <summary>What it returned; negative for a failure.</summary>
+    /// <summary>The return value. Negative on failure.</summary>
     public long Result { get; init; } = -1;
 
     public bool Succeeded => End != Never && Result >= 0;
 }
 
-/// <summary>What strace saw: calls in the order of their ends, and when each step was (nanoseconds since 1970).</summary>
+/// <summary>The strace log: calls in order of completion, and the time of each step (nanoseconds since 1970).</summary>
 public sealed record SystemCallLog(IReadOnlyList<SystemCall> Calls, IReadOnlyList<long> StepTimes);

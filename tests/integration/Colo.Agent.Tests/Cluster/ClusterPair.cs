@@ -10,7 +10,9 @@ namespace Colo.Agent.Tests.Cluster;
 /// </summary>
 public sealed class ClusterPair : IAsyncDisposable
 {
-    /// <summary>What the agents of a cluster need: their Lease in their own namespace, and the records of volumes anywhere.</summary>
+    /// <summary>
+    /// The permissions that the agents of a cluster need: their Lease in their own namespace, and the records of volumes anywhere.
+    /// </summary>
     private const string Rights =
         """
         apiVersion: rbac.authorization.k8s.io/v1
@@ -59,7 +61,7 @@ public sealed class ClusterPair : IAsyncDisposable
     }
 
     /// <param name="node">Its name.</param>
-    /// <param name="root">Where its disks lie; null: among those of the pair.</param>
+    /// <param name="root">The directory for the agent's disks. Null: use the pair's directory.</param>
     public Task<AgentUnderTest> StartAgentAsync(string node, TempDirectory? root = null) => AgentUnderTest.StartAsync(
         node,
         (root ?? directory).Path,

@@ -80,7 +80,7 @@ internal sealed class ShippedProgram : IAsyncDisposable
         string project = role == "agent" ? "Colo.Agent" : "Colo.Operator";
         return new(RunningTool.Start(Built.Program(project, $"colo-{role}"), [.. arguments, "--kubeconfig", kubeconfig]), metrics);
     }
-    /// <summary>What is in the Secret of that volume, if the pod has one.</summary>
+    /// <summary>Mounts the Secret of that volume, if the pod has one.</summary>
     private static async Task MountAsync(Kubectl admin, JsonNode pod, string volume, string directory)
     {
         JsonNode? source = pod["volumes"]!.AsArray().FirstOrDefault(v => (string)v!["name"]! == volume);

@@ -17,7 +17,7 @@ internal static class QemuImg
         (await Tool.RunAsync("qemu-io", arguments)).EnsureSuccess().ShouldNotContain("failed", Case.Insensitive);
     }
 
-    /// <summary>What QEMU reads from the image, backing files included.</summary>
+    /// <summary>The data that QEMU reads from the image, backing files included.</summary>
     public static async Task<byte[]> ReadAsync(string image)
     {
         await RunAsync("convert", "-f", "qcow2", "-O", "raw", image, image + ".raw");

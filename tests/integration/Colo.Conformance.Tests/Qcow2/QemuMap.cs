@@ -3,9 +3,7 @@ using Colo.Blocks;
 
 namespace Colo.Conformance.Tests.Qcow2;
 
-/// <summary>
-/// What `qemu-img map --output=json` says of each byte: in which layer of the chain (0: the top), and whether it is zero.
-/// </summary>
+/// <summary>Parsed `qemu-img map --output=json`: each byte's layer in the chain (0: the top), and whether it is zero.</summary>
 internal sealed class QemuMap
 {
     private readonly List<(long Start, long End, int Depth, bool IsZero, bool IsData)> runs = [];

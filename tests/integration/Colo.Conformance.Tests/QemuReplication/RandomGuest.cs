@@ -15,7 +15,7 @@ internal sealed class RandomGuest(string nbdSocket, string export, long lengthBy
 
     private readonly Random random = new(seed);
 
-    /// <summary>What was acknowledged so far.</summary>
+    /// <summary>The data that was acknowledged so far.</summary>
     public byte[] Expected { get; } = new byte[lengthBytes];
 
     public async Task WriteAsync(int count)

@@ -36,7 +36,7 @@ internal interface ISecondarySide : IAsyncDisposable
     /// <summary>Takes the primary's writes.</summary>
     string ForwardExport { get; }
 
-    /// <summary>What the secondary VM sees.</summary>
+    /// <summary>The export of the secondary VM's disk.</summary>
     string ViewExport { get; }
 
     /// <summary>The export that the VM uses after a failover.</summary>

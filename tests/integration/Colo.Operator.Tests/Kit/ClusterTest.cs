@@ -4,14 +4,14 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests.Kit;
 
-/// <summary>A cluster of two nodes for one test, whose processes' logs are told where it fails.</summary>
+/// <summary>A two-node cluster for one test. Prints the process logs if the test fails.</summary>
 public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
 {
     private readonly List<OperatorProcess> operators = [];
 
     protected ColoCluster Cluster { get; private set; } = null!;
 
-    /// <summary>Nodes that are there from the beginning.</summary>
+    /// <summary>The initial nodes.</summary>
     protected virtual IReadOnlyList<string> Letters => ["a", "b"];
 
     public virtual async ValueTask InitializeAsync() => Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), Letters);
@@ -23,7 +23,7 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         return started;
     }
 
-    /// <summary>A volume v, protected, and whose primary it is.</summary>
+    /// <summary>Creates volume v, waits until it is Protected, and returns its nodes.</summary>
     protected async Task<(string Primary, string Secondary)> ProtectedVolumeAsync(string spec = "size: 16Mi")
     {
         await Cluster.CreateVolumeAsync("v", spec);

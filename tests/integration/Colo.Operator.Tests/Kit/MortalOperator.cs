@@ -14,8 +14,8 @@ using Microsoft.Extensions.Hosting;
 namespace Colo.Operator.Tests.Kit;
 
 /// <summary>
-/// An operator that dies after so many steps that changed something outside of it: a write of a volume, or a call to an agent. The step is
-/// done, and the operator never learns of it. What is dead does nothing any more.
+/// An operator that crashes after a given number of side effects (volume writes or agent calls). The last one takes effect, but the
+/// operator never sees its result and does nothing further.
 /// </summary>
 internal sealed class MortalOperator : IAsyncDisposable
 {
@@ -49,14 +49,14 @@ internal sealed class MortalOperator : IAsyncDisposable
         }
         catch (OperationCanceledException)
         {
-            // A dead one does not shut down in order.
+            // A crashed operator does not shut down cleanly.
         }
 
         await app.DisposeAsync();
     }
 }
 
-/// <summary>Counts steps, and holds for ever whoever comes after the last.</summary>
+/// <summary>Counts steps, and blocks all callers forever after the last one.</summary>
 internal sealed class Mortality(int steps)
 {
     private readonly TaskCompletionSource died = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -11,7 +11,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Operator.Tests.Kit;
 
-/// <summary>What an agent of level 1 looks like from outside: a real one behind a relay that takes away what level 2 added, the heartbeats above all.</summary>
+/// <summary>Simulates a level 1 agent: a relay in front of a real agent removes the level 2 features, mainly heartbeats.</summary>
 internal sealed class OlderAgent : IAsyncDisposable
 {
     private readonly WebApplication app;
@@ -20,7 +20,7 @@ internal sealed class OlderAgent : IAsyncDisposable
 
     public int Port => new Uri(app.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.Single()).Port;
 
-    /// <param name="agentPort">Of the real one, asked for at each call: it may not be known yet.</param>
+    /// <param name="agentPort">Returns the real agent's port. Evaluated for each call, because the port may not be known yet.</param>
     public static async Task<OlderAgent> StartAsync(Func<int> agentPort)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();

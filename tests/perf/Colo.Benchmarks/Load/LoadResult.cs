@@ -1,6 +1,6 @@
 namespace Colo.Benchmarks.Load;
 
-/// <summary>What one run of a load measured. For mixed loads the latencies are those of the worse direction.</summary>
+/// <summary>The measurements of one load run. For mixed loads the latencies are those of the worse direction.</summary>
 internal sealed record LoadResult(
     double Iops,
     double MebibytesPerSecond,

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Colo.Benchmarks.Load;
 
-/// <summary>What processes have used so far, from /proc (proc(5)).</summary>
+/// <summary>Cumulative resource usage of processes, from /proc (proc(5)).</summary>
 internal sealed record ServerUsage(double CpuSeconds, long FileBytes, long PeakRssBytes)
 {
     /// <summary>USER_HZ: 100 on every Linux that .NET runs on.</summary>

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Benchmarks.Report;
 
-/// <summary>What the figures were measured on.</summary>
+/// <summary>The machine that ran the benchmark.</summary>
 internal sealed record MachineInfo(DateTimeOffset When, string Processor, int Cores, string Kernel, string Runtime, double LoadBefore)
 {
     public static MachineInfo Read() => new(

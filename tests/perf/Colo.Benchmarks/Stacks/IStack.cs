@@ -1,6 +1,6 @@
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>Where a load finds the disk: a unix socket and an export name.</summary>
+/// <summary>The target of a load: a unix socket and an export name.</summary>
 internal sealed record NbdTarget(string Socket, string Export)
 {
     public string Uri => $"nbd+unix:///{Export}?socket={Socket}";

@@ -10,7 +10,7 @@ public sealed class Kubectl(string kubeconfig, string cacheDirectory)
     /// <summary>Returns the result even if kubectl fails.</summary>
     public Task<ToolResult> RunAsync(params IReadOnlyList<string> arguments) => RunWithInputAsync(null, arguments);
 
-    /// <param name="input">What <c>-f -</c> reads.</param>
+    /// <param name="input">The data that <c>-f -</c> reads.</param>
     public async Task<ToolResult> RunWithInputAsync(string? input, params IReadOnlyList<string> arguments) =>
         await Tool.RunAsync(
             await KubePrograms.PathOfAsync("kubectl"),

@@ -18,7 +18,7 @@ public sealed class ColoLocal : IAsyncDisposable
 
     public string GuestExport { get; private set; } = "";
 
-    /// <summary>What the secondary VM would see, as an NBD URI.</summary>
+    /// <summary>The NBD URI of the secondary VM's disk.</summary>
     public string SecondaryViewUri { get; private set; } = "";
 
     public string Primary { get; private set; } = "";

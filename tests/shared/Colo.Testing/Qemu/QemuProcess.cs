@@ -82,7 +82,7 @@ public sealed class QemuProcess : IAsyncDisposable
 
     public Task CheckpointAsync() => Qmp.ExecuteAsync("xen-colo-do-checkpoint");
 
-    /// <summary>Whether any replication node has latched an error since the last checkpoint.</summary>
+    /// <summary>True if any replication node has latched an error since the last checkpoint.</summary>
     public async Task<bool> HasReplicationErrorAsync() =>
         (await Qmp.ExecuteAsync("query-xen-replication-status")).GetProperty("error").GetBoolean();
 

@@ -15,7 +15,7 @@ internal static class AgentFaults
             $"'{feed.Describe(agent.Node).Fault ?? "it answers"}'; its log ends\n{log[Math.Max(0, log.Length - 6000)..]}";
     }
 
-    /// <summary>The probe file cannot be made any more. Open files go on.</summary>
+    /// <summary>Prevents creation of the probe file. Open files keep working.</summary>
     public static void ForbidPool(this AgentUnderTest agent)
     {
         string probe = Path.Combine(agent.PoolDirectory, ".probe");
@@ -23,16 +23,16 @@ internal static class AgentFaults
         Directory.CreateDirectory(probe);
     }
 
-    /// <summary>The replica's state file can be read, and not be written any more. Everything else in the pool can be written.</summary>
+    /// <summary>Makes only the replica's state file read-only.</summary>
     public static void ForbidState(this AgentUnderTest agent, string uid)
     {
-        // As an older version left it: without slots, so that the next write makes a new file.
+        // Use the older format without slots, so that the next write creates a new file.
         AtomicFile state = new(Path.Combine(agent.PoolDirectory, uid, "replica.state"), "replica");
         state.Write(state.Read()!.Bytes.Span);
         Directory.CreateDirectory(state.Path + ".new");
     }
 
-    /// <summary>In both slots of the replica's state file.</summary>
+    /// <summary>Corrupts both slots of the replica's state file.</summary>
     public static void DamageState(this AgentUnderTest agent, string uid)
     {
         string path = Path.Combine(agent.PoolDirectory, uid, "replica.state");
@@ -42,7 +42,7 @@ internal static class AgentFaults
         File.WriteAllBytes(path, content);
     }
 
-    /// <summary>As after a reboot that did not mount it.</summary>
+    /// <summary>Simulates a pool that was not mounted after a reboot.</summary>
     public static void LosePool(this AgentUnderTest agent)
     {
         Directory.Move(agent.PoolDirectory, Path.Combine(agent.Root, "unmounted"));

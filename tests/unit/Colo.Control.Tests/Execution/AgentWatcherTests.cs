@@ -158,7 +158,7 @@ public sealed class AgentWatcherTests
         await Task.WhenAll(asked);
     }
 
-    /// <summary>Each would take the operator hundreds of MiB or more.</summary>
+    /// <summary>Each report would use hundreds of MiB or more in the operator.</summary>
     [Theory]
     [InlineData("a long message", "the agent reports a status of 20")]
     [InlineData("empty volumes", "the agent reports more than 4096 volumes")]

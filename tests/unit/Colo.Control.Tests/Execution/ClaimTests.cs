@@ -3,7 +3,9 @@ using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>An agent in the wrong hands reports copies that it does not have, newer than any other, to become the primary of volumes of other nodes.</summary>
+/// <summary>
+/// A compromised agent reports copies that it does not have, newer than any other, to become the primary of volumes of other nodes.
+/// </summary>
 public sealed class ClaimTests
 {
     [Fact]
@@ -33,13 +35,13 @@ public sealed class ClaimTests
         outcome.Status.Message.ShouldContain("there is none, and node-x reports a copy of the volume");
         volume.Records.Read().ShouldBeNull();
 
-        // A person trusts that copy.
+        // A user trusts that copy.
         volume.Holders.Add("node-x");
         await volume.ReconcileAsync();
         volume.Record.Primary.ShouldBe("node-x");
     }
 
-    /// <summary>Nobody could write a higher one after it: no failover, and no write of a primary that loses its secondary.</summary>
+    /// <summary>Exhausted numbers would block failovers, and the writes of a primary that loses its secondary.</summary>
     [Theory]
     [InlineData(1L << 50, 1)]
     [InlineData(1, 1L << 50)]

@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>An agent that says what a test wants: an older version without heartbeats, one whose streams are all taken, one with a certificate.</summary>
+/// <summary>A scriptable agent. It can omit heartbeats like an older version, have no free stream, or use a certificate.</summary>
 internal sealed class FakeAgent : IAsyncDisposable
 {
     private readonly WebApplication app;
@@ -69,10 +69,10 @@ internal sealed class FakeService(int apiLevel) : Contracts.Agent.AgentBase
 
     public IReadOnlyList<VolumeStatus> Volumes { get; set; } = [];
 
-    /// <summary>What a stream says first.</summary>
+    /// <summary>The first events of each stream.</summary>
     public IEnumerable<WatchEvent> Words { get; set; } = [];
 
-    /// <summary>What answers about single volumes wait for.</summary>
+    /// <summary>Replies about single volumes wait for this task.</summary>
     public Task Answers { get; set; } = Task.CompletedTask;
 
     public int Questions => Volatile.Read(ref questions);

@@ -3,7 +3,7 @@ using Colo.Control;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>The second copy is being filled when the primary dies, with real agents and a real NBD client.</summary>
+/// <summary>The second copy is resyncing when the primary dies, with real agents and a real NBD client.</summary>
 public sealed class MovedCopyTests
 {
     [Fact]
@@ -38,7 +38,7 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
-    /// <summary>All that was acknowledged is on both copies.</summary>
+    /// <summary>Afterwards, all acknowledged writes are on both copies.</summary>
     private static async Task<(string Primary, string Secondary)> WriteAsync(VolumeFixture volume)
     {
         await volume.UntilProtectedAsync();

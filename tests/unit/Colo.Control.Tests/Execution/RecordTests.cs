@@ -31,7 +31,7 @@ public sealed class RecordTests
         await volume.UntilAsync(_ => volume.Record is { RecordId.Length: > 0, Initialized: true }, "the record has an ID");
         await volume.UntilProtectedAsync();
 
-        // An older version that changes the record again drops what it does not know. The replicas do.
+        // An older version drops the unknown ID when it rewrites the record. The replicas still have it.
         VolumeRecord current = volume.Record;
         volume.Records.TryReplace(current, current with { RecordId = "", Initialized = false }).Done.ShouldBeTrue();
         await volume.UntilAsync(_ => volume.Record.RecordId.Length > 0, "the record has its ID again");
@@ -122,7 +122,7 @@ public sealed class RecordTests
         await Guest.WriteAsync(volume.GuestUri(), 0x44);
         await volume[former].KillAsync();
 
-        // Nobody who saw a newer record is there: the control plane is a new one, and the stale copy was away.
+        // No running process has seen a newer record: the control plane restarted, and the stale replica was offline.
         await File.WriteAllBytesAsync(volume.Records.Path, backup);
         await volume.RestartControlPlaneAsync();
         await volume[stale].StartAsync();

@@ -3,7 +3,7 @@ using Colo.Control;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>One copy is lost while the other serves: the volume is protected again without a person.</summary>
+/// <summary>One copy is lost while the other serves: the volume is protected again automatically.</summary>
 public sealed class RepairTests
 {
     [Fact]

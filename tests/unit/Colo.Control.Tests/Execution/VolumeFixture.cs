@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>Real agents, a watcher that follows them as the operator's does, and reconciles of one volume by hand.</summary>
+/// <summary>Real agents and a watcher like the operator's. The test triggers each reconcile of one volume.</summary>
 internal sealed class VolumeFixture : IAsyncDisposable
 {
     public const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-00000000d21e";
@@ -46,7 +46,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// <summary>Called by the reconciler's store after each change that the reconciler made to the record, before the reconciler does anything else.</summary>
     public Func<VolumeRecord, Task>? RecordChanged { get; set; }
 
-    /// <summary>As the node list of a cluster says.</summary>
+    /// <summary>Nodes that the simulated node list reports as cordoned.</summary>
     public HashSet<string> Cordoned { get; } = new(StringComparer.Ordinal);
 
     public HashSet<string> Excluded { get; } = new(StringComparer.Ordinal);
@@ -75,10 +75,10 @@ internal sealed class VolumeFixture : IAsyncDisposable
         return fixture;
     }
 
-    /// <summary>What a control plane that takes over begins with.</summary>
+    /// <summary>Discards the reconciler's state, as a change of leader does.</summary>
     public void RestartReconciler() => reconciler = NewReconciler();
 
-    /// <summary>A new process: it has heard of no agent, and has seen no record.</summary>
+    /// <summary>Simulates a new process without cached reports or records.</summary>
     public async Task RestartControlPlaneAsync()
     {
         await Watcher.DisposeAsync();
@@ -205,7 +205,7 @@ internal static class Guest
         return RunningTool.Start("qemu-io", ["-f", "raw", .. commands, uri]);
     }
 
-    /// <summary>-r: opened for writing, qemu-io would flush when it closes, and a flush is held wherever a write is.</summary>
+    /// <summary>Uses -r, because otherwise qemu-io flushes on close, and flushes are held whenever writes are.</summary>
     public static async Task ExpectAsync(string uri, byte pattern, int lengthMebibytes = 1) =>
         (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} 0 {lengthMebibytes}M", uri)).EnsureSuccess().ShouldNotContain("verification failed");
 }

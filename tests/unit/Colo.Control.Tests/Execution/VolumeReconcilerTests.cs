@@ -70,7 +70,7 @@ public sealed class VolumeReconcilerTests
         await Eventually.TrueAsync(
             async () =>
             {
-                // A busy machine may refuse one (a link that was just lost): whoever asked asks again.
+                // On a busy machine a briefly lost link may cause a refusal, so retry the request.
                 volume.Intent = volume.Intent with { SwitchOverTo = target };
                 await volume.ReconcileAsync();
                 volume.RestartReconciler();
@@ -125,7 +125,7 @@ public sealed class VolumeReconcilerTests
         string secondary = volume.Record.Secondary;
         await using (FileStream disk = File.OpenWrite(Path.Combine(volume[secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw")))
         {
-            disk.Write(new byte[64 << 10]); // as a disk that returns wrong data
+            disk.Write(new byte[64 << 10]); // simulate disk corruption
         }
 
         volume.Intent = VolumeIntent.None with { Resync = secondary };
@@ -144,7 +144,7 @@ public sealed class VolumeReconcilerTests
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x4c, lengthMebibytes: 12);
 
-        // A byte a second: what is sent before the first rest is all that arrives this year.
+        // At one byte per second, only the data sent before the first pause arrives.
         LimitTo(1);
         await volume.UntilAsync(r => r.Seen.StatusOf(volume.Record.Primary)?.ResyncMaxBytesPerSecond == 1, "the limit is in force");
         volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };

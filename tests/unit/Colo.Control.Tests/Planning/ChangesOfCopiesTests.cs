@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control.Tests.Planning;
 
-/// <summary>Second copies that move, are filled again, or are left behind.</summary>
+/// <summary>Secondaries that are moved, rebuilt or left behind.</summary>
 public sealed class ChangesOfCopiesTests
 {
     private static readonly NodeFacts A = PlacementTests.Node("node-a");

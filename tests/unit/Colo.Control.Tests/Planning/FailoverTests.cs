@@ -94,7 +94,7 @@ public sealed class FailoverTests
     [Fact]
     public void A_recorded_takeover_to_the_last_checkpoint_waits_if_the_checkpoint_was_lost_before_the_promotion()
     {
-        // The record was swapped, then the new primary's machine lost power and its buffers with it: what its disk holds is no checkpoint.
+        // After the record swap, the new primary lost its buffers in a power failure. Its disk content is not a checkpoint.
         VolumeRecord swapped = Given.Record().TakenOver("node-b", SecondaryState.Stale);
         ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Prepared) with { Connected = false };
         ReplicatedVolumeSpec toCheckpoint = Given.Spec();
@@ -256,7 +256,7 @@ public sealed class FailoverTests
     private static readonly ObservedReplica Filled =
         new("node-c", TimeSpan.Zero) { Role = Role.Secondary, State = ReplicaState.Syncing, Term = 7 };
 
-    /// <summary>From node-b to node-c.</summary>
+    /// <summary>Plans while the secondary moves from node-b to node-c.</summary>
     private static VolumePlan WhileMoved(ObservedReplica replaced, bool? forced, ObservedReplica? filled = null, ObservedReplica? primary = null) =>
         VolumePlanner.Plan(new VolumeInput(
             Given.Uid,

@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control.Tests.Planning;
 
-/// <summary>Inputs of a decision, in few words.</summary>
+/// <summary>Builders for planner inputs.</summary>
 internal static class Given
 {
     public const string Uid = "0b6ee35e-2bd6-4cb6-a9e5-000000000001";

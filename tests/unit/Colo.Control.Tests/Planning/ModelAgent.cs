@@ -12,14 +12,14 @@ internal sealed class ModelAgent(string node)
 
     public bool Answers => Up && !Frozen;
 
-    /// <summary>The node object is there.</summary>
+    /// <summary>The Node object exists.</summary>
     public bool Listed { get; set; } = true;
 
     public bool Cordoned { get; set; }
 
     public bool Excluded { get; set; }
 
-    /// <summary>The probe of its pool fails; what is written still arrives, for a hang is not a loss.</summary>
+    /// <summary>The pool's probe fails. Writes still arrive, because a hang loses no data.</summary>
     public bool DiskHangs { get; set; }
 
     public bool Exists { get; set; }
@@ -34,7 +34,7 @@ internal sealed class ModelAgent(string node)
 
     public bool Connected { get; set; }
 
-    /// <summary>Primary: to whom it replicates, or last did.</summary>
+    /// <summary>Primary: the current or last replication peer.</summary>
     public string? PeerNode { get; set; }
 
     public int Content { get; set; }

@@ -4,8 +4,8 @@ using CsCheck;
 namespace Colo.Control.Tests.Planning;
 
 /// <summary>
-/// Random histories of kills, freezes, cut links, writes, requests and a reconciler that dies between actions, against the small world.
-/// The world throws where a promise is broken; CsCheck prints the seed and the shortest history it found.
+/// Runs random histories of kills, freezes, cut links, writes, requests and reconciler crashes against the model. The model throws if an
+/// invariant is violated. CsCheck prints the seed and the shortest failing history.
 /// </summary>
 public sealed class ModelProperties
 {

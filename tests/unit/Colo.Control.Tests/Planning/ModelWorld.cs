@@ -3,8 +3,8 @@ using Colo.Contracts;
 namespace Colo.Control.Tests.Planning;
 
 /// <summary>
-/// Agents, links, a record and a guest, as small as they can be and still break their promises when the decisions are wrong. A write is a
-/// number; a replica's content is the highest number it holds. Two agents and no list of nodes are one machine; three with a list, a cluster.
+/// A minimal model of agents, links, a record and a guest, in which wrong decisions violate invariants. A write is a number. A replica's
+/// content is the highest number it holds. Two agents without a node list model one machine. Three with a list model a cluster.
 /// </summary>
 internal sealed class ModelWorld
 {
@@ -56,7 +56,7 @@ internal sealed class ModelWorld
         }
     }
 
-    /// <summary>The machine is gone, and its node object with it, for long enough that everybody believes it.</summary>
+    /// <summary>Removes the machine and its Node object for long enough to count as permanent.</summary>
     public void Decommission(ModelAgent agent)
     {
         Kill(agent);
@@ -64,7 +64,9 @@ internal sealed class ModelWorld
         silent[agent.Node] += Replacement.GoneGrace;
     }
 
-    /// <summary>Plans, then does at most <paramref name="actionsBeforeDeath"/> of the actions: whoever drives may die anywhere.</summary>
+    /// <summary>
+    /// Plans, then does at most <paramref name="actionsBeforeDeath"/> of the actions, because the control plane may crash at any point.
+    /// </summary>
     public void Reconcile(int actionsBeforeDeath)
     {
         ReplicatedVolumeSpec spec = Given.Spec(manual ? FailoverMode.Manual : FailoverMode.Automatic);
@@ -133,7 +135,7 @@ internal sealed class ModelWorld
             at.Connected = false;
         }
 
-        // Going on alone: recorded first, acknowledged afterwards; refused where the record has moved on.
+        // Degrade: update the record before acknowledging. This fails if the record has another term or primary.
         if (Record!.Term != at.Term || Record.Primary != at.Node)
         {
             at.State = ReplicaState.Fenced;
@@ -184,7 +186,7 @@ internal sealed class ModelWorld
     {
         linkUp = true;
 
-        // A lost connection is taken up again by the primary's own client, which must then copy what it missed.
+        // The primary reconnects by itself, and must then resync the missed writes.
         foreach (ModelAgent agent in Agents.Where(a => a is { Answers: true, Role: Role.Primary, State: ReplicaState.Running, Connected: false }))
         {
             agent.State = ReplicaState.Alone;
@@ -203,7 +205,7 @@ internal sealed class ModelWorld
             ModelAgent? peer = Peer(agent);
             if (agent.State == ReplicaState.Syncing && agent.Connected && peer is { Answers: true } && peer.Term == agent.Term && Record!.Term == agent.Term)
             {
-                // By the primary's own word, whomever the record named meanwhile: that is how the agent does it.
+                // Like the real agent, the primary uses its own peer, even if the record has since named another node.
                 peer.Content = agent.Content;
                 Record = Record with { Secondary = peer.Node, SecondaryState = SecondaryState.InSync };
                 agent.State = ReplicaState.Running;
@@ -251,7 +253,7 @@ internal sealed class ModelWorld
 
     private ModelAgent? Peer(ModelAgent agent) => Agents.FirstOrDefault(a => a.Node == agent.PeerNode);
 
-    /// <summary>Both ends of whatever connection it had.</summary>
+    /// <summary>Closes both ends of the agent's connection.</summary>
     private void Disconnect(ModelAgent agent)
     {
         foreach (ModelAgent other in Agents.Where(a => a.PeerNode == agent.Node || a.Node == agent.PeerNode))
@@ -346,7 +348,7 @@ internal sealed class ModelWorld
         }
     }
 
-    /// <summary>What a person accepted to lose is lost already when a copy is dropped.</summary>
+    /// <summary>Data loss that the user accepted takes effect as soon as a copy is deleted.</summary>
     private void Delete(ModelAgent agent)
     {
         if (agent.Node == Record!.Primary || (agent.Node == Record.Secondary && Record.SecondaryState == SecondaryState.InSync))

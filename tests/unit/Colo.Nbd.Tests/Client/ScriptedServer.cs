@@ -207,7 +207,7 @@ internal sealed class ScriptedConnection(NetworkStream stream, CancellationToken
 
     public static byte[] Big(ulong value) => [.. Big((uint)(value >> 32)), .. Big((uint)value)];
 
-    /// <returns>Whether transmission begins.</returns>
+    /// <returns>True if transmission begins.</returns>
     private async Task<bool> AnswerOptionAsync(ScriptedExport export)
     {
         (NbdOption option, byte[] data) = await ReadOptionAsync();
