@@ -13,7 +13,7 @@ namespace Colo.Control;
 internal static class ReportCheck
 {
     /// <summary>The longest honest messages have about 500 characters. A volume's status holds a few texts of each of its nodes.</summary>
-    public const int MaxTextLength = 600;
+    public const int MaxTextLength = VolumeStatus.MaxTextLength;
 
     /// <summary>Exceeds any real disk size, term or revision.</summary>
     public const long MaxNumber = 1L << 60;

@@ -63,7 +63,10 @@ internal sealed class ConnectionLog(ILogger logger, NbdServerOptions options, Ti
     {
         if (rejected.MayLog(peer.Address, out long unlogged))
         {
-            NbdServerLog.HandshakeFailed(logger, id, peer, reason, unlogged);
+            // The reason may quote the peer's certificate.
+            const int MaxReasonLength = 500;
+            string printable = string.Concat(reason.Take(MaxReasonLength).Select(c => char.IsControl(c) ? '?' : c));
+            NbdServerLog.HandshakeFailed(logger, id, peer, printable, unlogged);
         }
     }
 

@@ -46,7 +46,7 @@ public sealed partial class Replica
             DescribeContent(status);
         }
 
-        return status;
+        return status.WithShortTexts();
     }
 
     public VolumeCounters? Counters() => primary?.Counters ?? secondary?.Counters;

@@ -24,6 +24,22 @@ public sealed class HostileReportTests
         }));
 
     [Fact]
+    public void No_text_from_a_peer_makes_the_status_of_an_honest_agent_too_large()
+    {
+        string text = new('\u20ac', 64 << 10);
+        VolumeStatus status = new()
+        {
+            Fault = text,
+            AttachFailure = text,
+            SuspendedReason = text,
+            Error = new() { Message = text },
+            Verify = new() { Message = text },
+        };
+
+        status.WithShortTexts().CalculateSize().ShouldBeLessThan(ReportLimits.MaxStatusBytes);
+    }
+
+    [Fact]
     public void A_resync_that_would_never_end_has_no_estimate() =>
         VolumeStatusBuilder.Resync(new() { TotalBytes = 1L << 46, BytesPerSecond = 1 }).EstimatedFinish.ShouldBeNull();
 
