@@ -28,7 +28,7 @@ public sealed class VolumeLoop
 
         // Drop expired requests that a killed loop left behind.
         this.volume = volume with { Intent = volume.Intent.WithoutExpired(time.GetUtcNow()) };
-        ReconcilerOptions options = new() { Arbiter = ArbiterPlace.InDirectory(layout.Records) };
+        ReconcilerOptions options = new() { Arbiter = ArbiterLocation.InDirectory(layout.Records) };
         reconciler = new VolumeReconciler(volume.Uid, agents, new VolumeRecordFile(layout.Records, volume.Uid), options, time);
         Events = new VolumeEvents(volume.Name, time, log);
         if (this.volume.Intent != volume.Intent)

@@ -3,16 +3,16 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>The location of a volume's record: a directory that all processes of one machine see, or the Kubernetes API.</summary>
-public sealed record ArbiterPlace
+public sealed record ArbiterLocation
 {
     private readonly string directory;
     private readonly bool kubernetes;
 
-    private ArbiterPlace(string directory, bool kubernetes) => (this.directory, this.kubernetes) = (directory, kubernetes);
+    private ArbiterLocation(string directory, bool kubernetes) => (this.directory, this.kubernetes) = (directory, kubernetes);
 
-    public static ArbiterPlace Kubernetes { get; } = new("", true);
+    public static ArbiterLocation Kubernetes { get; } = new("", true);
 
-    public static ArbiterPlace InDirectory(string directory) => new(directory, false);
+    public static ArbiterLocation InDirectory(string directory) => new(directory, false);
 
     internal Arbiter ToAgent() => new() { Directory = directory, Kubernetes = kubernetes };
 }
@@ -20,7 +20,7 @@ public sealed record ArbiterPlace
 /// <summary>Settings that all volumes of a control plane share.</summary>
 public sealed record ReconcilerOptions
 {
-    public required ArbiterPlace Arbiter { get; init; }
+    public required ArbiterLocation Arbiter { get; init; }
 
     /// <summary>Serve the guest's disk on the agent's TCP listener as well.</summary>
     public bool GuestTcp { get; init; }

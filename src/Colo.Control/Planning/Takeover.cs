@@ -68,11 +68,11 @@ internal static class Takeover
     private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked)
     {
         // The former primary cannot give the checkpoint that was asked for, only newer data.
-        bool isOtherMoment = asked == RecoveryPoint.LastCheckpoint;
+        bool needsCheckpoint = asked == RecoveryPoint.LastCheckpoint;
 
         // The primary that is replaced never served under its term, or the candidate would be its secondary. It may be an older copy that was forced.
         bool neverServed =
             record.SecondaryState == SecondaryState.InSync && !(candidate.Node == record.Secondary && candidate.IsSecondaryOf(record.Term));
-        return isOtherMoment || neverServed ? SecondaryState.Stale : SecondaryState.InSync;
+        return needsCheckpoint || neverServed ? SecondaryState.Stale : SecondaryState.InSync;
     }
 }

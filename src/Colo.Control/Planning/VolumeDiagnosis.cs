@@ -52,7 +52,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         };
         if (urgent is null)
         {
-            found = found.WithChangesOfCopies(input, record);
+            found = found.WithReplacementOrRebuild(input, record);
         }
 
         return found.WithSpec(input, record);
@@ -144,7 +144,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     }
 
     /// <summary>Checks whether the secondary must move or be rebuilt. The primary is serving.</summary>
-    private VolumeDiagnosis WithChangesOfCopies(VolumeInput input, VolumeRecord record)
+    private VolumeDiagnosis WithReplacementOrRebuild(VolumeInput input, VolumeRecord record)
     {
         if (Replacement.IsMisattached(record, Primary))
         {

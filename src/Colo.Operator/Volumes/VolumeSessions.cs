@@ -15,7 +15,7 @@ internal sealed class VolumeSessions(
 
     private readonly ReconcilerOptions reconcilerOptions = new()
     {
-        Arbiter = ArbiterPlace.Kubernetes,
+        Arbiter = ArbiterLocation.Kubernetes,
         GuestTcp = options.GuestTcp,
         DeadNodeGrace = options.DeletionGrace,
     };

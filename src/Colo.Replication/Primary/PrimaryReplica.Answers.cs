@@ -252,11 +252,11 @@ public sealed partial class PrimaryReplica
         Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, remote.LengthBytes)]).AsTask();
         try
         {
-            await read.WaitAsync(options.ForwardTimeout, time);
+            await read.WaitAsync(options.PeerTimeout, time);
         }
         catch (TimeoutException)
         {
-            ForwardFailed($"the secondary has not answered for {options.ForwardTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
+            ForwardFailed($"the secondary has not answered for {options.PeerTimeout.TotalSeconds:F1} s", BlockStatus.IoError);
         }
 
         // Await the read also after a timeout. The link uses the buffer until the read completes, at the latest when it is closed.

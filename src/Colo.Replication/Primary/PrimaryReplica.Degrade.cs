@@ -215,7 +215,7 @@ public sealed partial class PrimaryReplica
         quorum.Remote?.Push();
         TimeSpan oldest =
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
-        if (oldest >= options.ForwardTimeout)
+        if (oldest >= options.PeerTimeout)
         {
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }

@@ -156,7 +156,7 @@ public sealed partial class PrimaryReplica
     {
         try
         {
-            return await remote.FlushAsync().AsTask().WaitAsync(options.ForwardTimeout, time);
+            return await remote.FlushAsync().AsTask().WaitAsync(options.PeerTimeout, time);
         }
         catch (TimeoutException)
         {

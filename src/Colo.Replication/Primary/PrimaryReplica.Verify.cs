@@ -165,7 +165,7 @@ public sealed partial class PrimaryReplica
         byte[] own = new byte[remote.Length];
         Task<BlockStatus> remoteRead = theirs.ReadAsync(offset, remote).AsTask();
         BlockStatus ownStatus = await ours.ReadAsync(offset, own);
-        BlockStatus remoteStatus = await remoteRead.WaitAsync(options.ForwardTimeout, time, run.Secondary.Stopped);
+        BlockStatus remoteStatus = await remoteRead.WaitAsync(options.PeerTimeout, time, run.Secondary.Stopped);
         if (ownStatus != BlockStatus.Ok || remoteStatus != BlockStatus.Ok)
         {
             return null;
@@ -244,7 +244,7 @@ public sealed partial class PrimaryReplica
             // Not pooled, because a read that timed out may still write to it.
             Task<BlockStatus> remoteRead = run.Secondary.Link.ReadAsync(grain.Offset, new byte[grain.Length]).AsTask();
             BlockStatus own = await local.ReadAsync(grain.Offset, new byte[grain.Length]);
-            BlockStatus remote = await remoteRead.WaitAsync(options.ForwardTimeout, time, run.Secondary.Stopped);
+            BlockStatus remote = await remoteRead.WaitAsync(options.PeerTimeout, time, run.Secondary.Stopped);
             isReadable &= own == BlockStatus.Ok && remote == BlockStatus.Ok;
             switch (own, remote)
             {
@@ -324,12 +324,12 @@ public sealed partial class PrimaryReplica
             : link.WriteAsync(block.Offset, content.Memory)).AsTask();
         try
         {
-            return await sent.WaitAsync(options.ForwardTimeout, time);
+            return await sent.WaitAsync(options.PeerTimeout, time);
         }
         catch (TimeoutException)
         {
             // Guest writes to the block wait for this one. It ends when the secondary is detached.
-            ForwardFailed($"verify: {what} has not been answered for {options.ForwardTimeout.TotalSeconds:0} s", BlockStatus.IoError);
+            ForwardFailed($"verify: {what} has not been answered for {options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
             return await sent;
         }
     }

@@ -27,7 +27,7 @@ public sealed record PrimaryReplicaOptions
     public Func<bool> HasFailedFlush { get; init; } = () => false;
 
     /// <summary>The primary degrades if a forward takes longer. The timeout never decides who may write.</summary>
-    public TimeSpan ForwardTimeout { get; init; } = TimeSpan.FromSeconds(10);
+    public TimeSpan PeerTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>How long a restarted primary waits for its InSync secondary before it degrades.</summary>
     public TimeSpan AttachTimeout { get; init; } = TimeSpan.FromSeconds(30);

@@ -3,7 +3,7 @@ using NetArchTest.Rules;
 
 namespace Colo.Architecture.Tests;
 
-/// <summary>Enforces the diagram of src/README.md. References point down, and the two planes meet only in Colo.Contracts.</summary>
+/// <summary>Enforces the table of src/README.md. References point down, and the two planes meet only in Colo.Contracts.</summary>
 public sealed class DependencyTests
 {
     private static readonly Dictionary<string, string[]> Allowed = new(StringComparer.Ordinal)

@@ -148,7 +148,7 @@ public sealed class ActivityLogTests
         {
             Bench bench = new();
             bench.Primary = await PrimaryReplica.OpenAsync(
-                new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, ForwardTimeout = TimeSpan.FromHours(1) },
+                new PrimaryReplicaOptions { Uid = Uid, Node = PrimaryNode, Term = One, PeerTimeout = TimeSpan.FromHours(1) },
                 bench.Local,
                 new MemoryArbiter(new VolumeRecord(Uid.Value, One.Value, PrimaryNode, SecondaryNode, SecondaryState.Stale, 1)),
                 new MemoryTermStore(),

@@ -97,7 +97,7 @@ public sealed class VerifyTests
     [Fact]
     public async Task A_secondary_that_does_not_answer_a_repair_is_detached_and_the_guest_continues()
     {
-        await using LineagePair pair = await LineagePair.RunningAsync(prepare: p => p.ForwardTimeout = TimeSpan.FromSeconds(1));
+        await using LineagePair pair = await LineagePair.RunningAsync(prepare: p => p.PeerTimeout = TimeSpan.FromSeconds(1));
         pair.B.Disk.Content[0] = 1;
         TaskCompletionSource reached = new();
         pair.Link.Gate = (op, _) =>

@@ -92,7 +92,7 @@ public sealed class PrimaryRole
                 Node = environment.NodeName,
                 Term = new(spec.Term),
                 ForcedTerm = metadata.Current.ForcedTerm is > 0 and var forced ? new(forced) : Term.None,
-                ForwardTimeout = limits.PeerTimeout,
+                PeerTimeout = limits.PeerTimeout,
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = waitForSecondary,

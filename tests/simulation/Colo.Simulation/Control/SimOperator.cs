@@ -24,7 +24,7 @@ internal sealed class SimOperator
             SimWorld.Uid,
             new SimAgents(process, Node, world),
             world.Mutant.Wrap(new SimRecordStore(process, Node, world.Network, world.Arbiter)),
-            new ReconcilerOptions { Arbiter = ArbiterPlace.InDirectory(""), NewRecordId = world.NewGeneration },
+            new ReconcilerOptions { Arbiter = ArbiterLocation.InDirectory(""), NewRecordId = world.NewGeneration },
             process.Time);
     }
 

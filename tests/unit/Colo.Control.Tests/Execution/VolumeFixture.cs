@@ -157,7 +157,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// <summary>Carries out single actions, as a leader does that decided on them earlier.</summary>
     public ActionExecutor Executor() => new(Uid, Volume, Options, Watcher, Records);
 
-    private ReconcilerOptions Options => new() { Arbiter = ArbiterPlace.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
+    private ReconcilerOptions Options => new() { Arbiter = ArbiterLocation.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
 
     private VolumeReconciler NewReconciler() => new(Uid, Watcher, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 

@@ -26,7 +26,7 @@ public sealed class LineagePair : IAsyncDisposable
 
     public LoopLink Link { get; private set; } = null!;
 
-    public TimeSpan ForwardTimeout { get; set; } = TimeSpan.FromSeconds(10);
+    public TimeSpan PeerTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     public sealed class Node(string name)
     {
@@ -71,7 +71,7 @@ public sealed class LineagePair : IAsyncDisposable
             new PrimaryReplicaOptions
             {
                 Uid = Uid, Node = node.Name, Term = ArbiterTerm, ForcedTerm = node.ForcedTerm, ResyncChunkBytes = 64 << 10,
-                ForwardTimeout = ForwardTimeout,
+                PeerTimeout = PeerTimeout,
             },
             node.Device,
             Arbiter,
