@@ -42,8 +42,7 @@ spec:
               }} reaches the API server, and look for 403 errors in its agent's log. If it
               says that something cannot be written, check the disk of the storage pool on
               that node. The agent's log names volumes by their UID (metadata.uid). No acknowledged
-              write is lost. Writes continue when the cause is removed, or the secondary is
-              back.
+              write is lost. Writes continue when the cause is removed.
             summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} is holding all writes
               on {{ $labels.node }}
           expr: max by (namespace, volume, node) (colo_volume_suspended) == 1
@@ -161,8 +160,8 @@ spec:
               is Manual, run `kubectl colo failover -n {{ $labels.namespace }} {{ $labels.volume
               }}`. If the secondary is Stale or Syncing, start the old primary''s node again.
               If that is impossible, the same command with `--force --accept-data-loss UID`
-              uses the secondary; the writes that it lacks are lost (UID: metadata.uid). Check
-              that the operator runs (ColoOperatorDown).'
+              promotes an older copy; the writes that it lacks are lost (UID: metadata.uid).
+              Check that the operator runs (ColoOperatorDown).'
             summary: No node serves volume {{ $labels.namespace }}/{{ $labels.volume }}
           expr: |-
             max by (namespace, volume) (colo_volume_primary) == 0
