@@ -23,7 +23,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["forward-error-swallowed"] = 81,
         ["hung-disk-not-noticed"] = 34,
         ["no-answer-is-yes"] = 9,
-        ["old-term-forwards-taken"] = 6,
+        ["old-term-forwards-taken"] = 15,
         ["older-copy-serves"] = 99,
         ["peers-life-ignored"] = 6,
         ["peers-map-ignored"] = 43,
