@@ -79,7 +79,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
 
-    /// <summary>Secondary: it keeps the content of the last checkpoint while the primary writes; null: unknown.</summary>
+    /// <summary>The replica was prepared for a volume with checkpoints. Null if unknown.</summary>
     public bool? KeepsCheckpoint { get; init; }
 
     /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not report it.</summary>

@@ -97,7 +97,7 @@ public static class VolumePlanner
         && primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone
         && primary.PoolFailingFor is null
         && (primary.SettingsHash is { } hash
-            ? hash != ReplicaSettings.Of(spec).Hash
+            ? hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null)
             : primary.ResyncBytesPerSecond is { } limit && limit != spec.Resync.MaxBytesPerSecond);
 
     private static VolumePlan Unrecorded(VolumeInput input)

@@ -228,6 +228,7 @@ public sealed class PrimaryRole
 
         status.RolledBackBytes = replica.RolledBackBytes;
         status.Epoch = replica.Epoch;
+        status.WithoutCheckpoints = metadata.Current.Spec.WithoutCheckpoints;
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);

@@ -16,7 +16,7 @@ public sealed partial class RunningVolume : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        local = await ColoLocal.UpAsync(directory.File("volume"), 64 << 20);
+        local = await ColoLocal.UpAsync(directory.File("volume"), 64 << 20, "  checkpoint: {interval: 30s}");
         (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", "write -P 7 0 1M", "-c", "flush", local.GuestUri)).EnsureSuccess();
         Targets = [.. new[] { "node-a", "node-b" }.Select(n => MetricsListen(local.AgentPid(n)))];
     }
