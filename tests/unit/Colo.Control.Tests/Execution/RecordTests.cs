@@ -31,6 +31,9 @@ public sealed class RecordTests
         await volume.UntilAsync(_ => volume.Record is { RecordId.Length: > 0, Initialized: true }, "the record has an ID");
         await volume.UntilProtectedAsync();
 
+        // If the record got its ID after the resync, the primary learns it only when it next polls the record.
+        await volume.UntilAsync(r => r.Seen.Agents.Values.Any(a => a.Volume is { RecordId.Length: > 0 }), "a replica has the ID");
+
         // An older version drops the unknown ID when it rewrites the record. The replicas still have it.
         VolumeRecord current = volume.Record;
         volume.Records.TryReplace(current, current with { RecordId = "", Initialized = false }).Done.ShouldBeTrue();
