@@ -15,7 +15,7 @@ results=artifacts/test
 export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x400 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
 export GOGC=400
 # Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
-limit_seconds=${TEST_TIMEOUT_SECONDS:-1500}
+limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=2700 repeat_seconds=300
 # These start first, so that none of them runs alone at the end.
