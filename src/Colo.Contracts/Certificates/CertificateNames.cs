@@ -62,7 +62,7 @@ public static class CertificateNames
         return holds ? null : $"{IsFor(names)}, but must be for {Needed(roles, subject, subjectRequired)}";
     }
 
-    /// <summary>Whether the certificate is limited to certain subjects of these roles.</summary>
+    /// <summary>True if the certificate is limited to certain subjects of these roles.</summary>
     public static bool NamesSubject(X509Certificate2 certificate, IReadOnlyCollection<string> roles) =>
         !roles.Contains(Any, StringComparer.Ordinal) && roles.Any(role => SubjectsOf(Of(certificate), role).Any());
 

@@ -42,7 +42,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
             ? form == "in the stream" ? ProxyAnswer.GoneInStream : ProxyAnswer.Gone
             : null;
 
-        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "the list after the expiry is told");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "the list after the expiry is delivered");
         following.Names.ShouldBe(["comes", "returns", "stays"]);
         Changes(following, "goes").ShouldBe(["+goes", "-goes"]);
         Changes(following, "returns").ShouldBe(["+returns", "-returns", "+returns"], "another object of that name is no change of the former");

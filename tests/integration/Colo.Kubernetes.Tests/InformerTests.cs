@@ -173,7 +173,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         following.Informer.Changed += _ => throw new InvalidOperationException("a bug of the handler");
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("one"), default);
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("two"), default);
-        await Eventually.TrueAsync(() => following.Changes.Contains("+two"), "the second is told after the first one's handler threw");
+        await Eventually.TrueAsync(() => following.Changes.Contains("+two"), "the second is delivered after the first one's handler threw");
     }
 
     [Fact]
