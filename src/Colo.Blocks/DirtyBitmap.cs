@@ -24,7 +24,7 @@ public sealed class DirtyBitmap
 
     private const int GrainsPerPart = WordsPerPart * GrainsPerWord;
 
-    /// <summary>Every bitmap uses these two for the parts without set grains, and without clear ones. They are never written.</summary>
+    /// <summary>All bitmaps share these two arrays for parts that are all clear or all set. They are never written.</summary>
     private static readonly long[] AllClear = new long[WordsPerPart];
     private static readonly long[] AllSet = [.. Enumerable.Repeat(-1L, WordsPerPart)];
 
@@ -34,7 +34,6 @@ public sealed class DirtyBitmap
     private readonly int grainShift;
     private long countSet;
 
-    /// <param name="lengthBytes">The size of the device.</param>
     /// <param name="grainBytes">A power of two.</param>
     public DirtyBitmap(long lengthBytes, int grainBytes)
     {
@@ -62,7 +61,6 @@ public sealed class DirtyBitmap
     /// <summary>Bytes of <see cref="CopyTo"/> for the whole bitmap.</summary>
     public long StoredBytes => wordCount * sizeof(long);
 
-    /// <summary><see cref="StoredBytes"/> of a bitmap for such a device.</summary>
     public static long StoredBytesFor(long lengthBytes, int grainBytes) => CountWords(CountGrains(lengthBytes, grainBytes)) * sizeof(long);
 
     /// <summary>Marks every grain that <paramref name="range"/> touches; returns how many were not marked before.</summary>
@@ -100,7 +98,6 @@ public sealed class DirtyBitmap
         return range.IsEmpty || NextGrain(range.Offset >> grainShift, set: false, giveUpAt: end) >= end;
     }
 
-    /// <summary>True if at least one grain that <paramref name="range"/> touches is set.</summary>
     public bool IsAnySet(BlockRange range)
     {
         Require(range);

@@ -48,7 +48,6 @@ public enum BlockStatus
     /// <summary>EIO: the disk or the connection to it failed.</summary>
     IoError = 5,
 
-    /// <summary>ENOMEM.</summary>
     OutOfMemory = 12,
 
     /// <summary>EINVAL: the request itself is wrong (range, alignment, flags).</summary>
@@ -120,11 +119,9 @@ public static class BlockDeviceExtensions
 
     public static bool IsAllZero(this Span<byte> bytes) => IsAllZero((ReadOnlySpan<byte>)bytes);
 
-    /// <summary>Validates a read or an extents query. Returns Ok or the error that <see cref="IBlockDevice"/> specifies.</summary>
     public static BlockStatus CheckRead(this IBlockDevice device, long offsetBytes, long lengthBytes) =>
         Check(device, offsetBytes, lengthBytes, BlockStatus.InvalidArgument);
 
-    /// <summary>Validates a write or write-zeroes request.</summary>
     public static BlockStatus CheckWrite(this IBlockDevice device, long offsetBytes, long lengthBytes) =>
         device.Capabilities.IsReadOnly ? BlockStatus.NotPermitted : Check(device, offsetBytes, lengthBytes, BlockStatus.NoSpace);
 

@@ -2,7 +2,6 @@ using System.Numerics;
 
 namespace Colo.Blocks;
 
-/// <summary>The buckets of a latency histogram.</summary>
 public static class LatencyBuckets
 {
     public const int Count = 24;

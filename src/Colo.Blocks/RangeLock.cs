@@ -28,7 +28,6 @@ public sealed class RangeLock
         }
     }
 
-    /// <summary>Returns false if an overlapping range is held or waited for.</summary>
     public bool TryAcquire(BlockRange range, out Held held)
     {
         lock (gate)

@@ -5,7 +5,6 @@ public static class ExitCode
 {
     public const int Ok = 0;
 
-    /// <summary>The operation failed or was refused.</summary>
     public const int Failed = 1;
 
     /// <summary>The command line or the manifest is wrong, or names a volume that is not there; nothing was done.</summary>

@@ -10,7 +10,6 @@ public static class Choice
 
     public static IReadOnlyList<string> Names(Type type) => [.. Enum.GetNames(type).Where(n => n != Unspecified)];
 
-    /// <summary>Returns the value with exactly this name, or null.</summary>
     public static T? Parse<T>(string name)
         where T : struct, Enum => Names<T>().Contains(name, StringComparer.Ordinal) ? Enum.Parse<T>(name) : null;
 

@@ -44,7 +44,6 @@ public sealed record ReplicaSettings
     /// <summary>A value outside its limits becomes the nearest allowed one, because an invalid spec must not block a failover.</summary>
     public static ReplicaSettings Of(ReplicatedVolumeSpec spec) => Read(Write(Sections, spec).ToJsonString(), errors: []);
 
-    /// <summary>Reads and validates the settings of a request.</summary>
     /// <exception cref="JsonException">The text is malformed, or a value is not allowed. The message names the field.</exception>
     public static ReplicaSettings Parse(string json)
     {

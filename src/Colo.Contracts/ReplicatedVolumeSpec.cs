@@ -12,7 +12,7 @@ public sealed record ReplicatedVolumeSpec
     [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 
-    /// <summary>How much of the VM survives the loss of its node.</summary>
+    /// <summary>Level of protection if the VM's node is lost.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
     /// <summary>Name of the storage pool that holds the replica on each node.</summary>
@@ -29,7 +29,7 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A checkpoint is a state of the disk to which a failover can return.</summary>
     public CheckpointSpec Checkpoint { get; init; } = new();
 
-    /// <summary>What the operator does if a node is lost.</summary>
+    /// <summary>Behaviour of the operator if a node is lost.</summary>
     public FailoverSpec Failover { get; init; } = new();
 
     /// <summary>A resync copies the blocks that the secondary lacks from the primary.</summary>
@@ -99,7 +99,7 @@ public sealed record BufferSpec
     [Bounds(Max = "64Gi", ForNewVolumes = true)] // One volume must not claim all the memory or the whole pool of a node.
     public ByteQuantity SizeLimit { get; init; } = ByteQuantity.FromGibibytes(2);
 
-    /// <summary>What happens when the buffer reaches its limit.</summary>
+    /// <summary>Action to take when the buffer reaches its limit.</summary>
     public BufferFullPolicy OnFull { get; init; } = BufferFullPolicy.Checkpoint;
 }
 
@@ -115,7 +115,7 @@ public sealed record CheckpointSpec
     [Bounds(Min = "100ms", Zero = "only on request")]
     public Duration? Interval { get; init; }
 
-    /// <summary>Whether the guest's filesystems are frozen during a checkpoint.</summary>
+    /// <summary>Method of freezing the guest's filesystems during a checkpoint.</summary>
     public QuiesceMode Quiesce { get; init; } = QuiesceMode.None;
 }
 
@@ -130,7 +130,7 @@ public enum QuiesceMode
 
 public sealed record FailoverSpec
 {
-    /// <summary>Who starts a failover.</summary>
+    /// <summary>Selects automatic or manual failover.</summary>
     public FailoverMode Policy { get; init; } = FailoverMode.Automatic;
 
     /// <summary>
@@ -138,12 +138,12 @@ public sealed record FailoverSpec
     /// </summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 
-    /// <summary>How long the primary's agent must be unreachable, by the operator's clock, before a failover starts.</summary>
+    /// <summary>Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts.</summary>
     [Bounds(Min = "500ms", Max = "5m")]
     public Duration HeartbeatTimeout { get; init; } = Duration.FromSeconds(3);
 
     /// <summary>
-    /// How long the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns
+    /// Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns
     /// earlier, only changed blocks are copied.
     /// </summary>
     [Bounds(Min = "30s", Zero = "never")] // A restart of an agent must not cause a full copy.

@@ -39,7 +39,7 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.</summary>
     public string? RecordId { get; init; }
 
-    /// <summary>Whether a guest may have written to the volume. From then on its primary never starts with an empty disk.</summary>
+    /// <summary>True once a guest may have written to the volume. From then on its primary never starts with an empty disk.</summary>
     public bool? Initialized { get; init; }
 
     /// <summary>
@@ -107,10 +107,10 @@ public sealed record ReplicaStatus
     /// <summary>The state that the agent reports, or Unreachable.</summary>
     public string State { get; init; } = "";
 
-    /// <summary>Whether the agent is reachable and its storage works. An online replica may still be out of sync.</summary>
+    /// <summary>True if the agent is reachable and its storage works. An online replica may still be out of sync.</summary>
     public bool Online { get; init; }
 
-    /// <summary>Whether the replica holds every acknowledged write.</summary>
+    /// <summary>True if the replica holds every acknowledged write.</summary>
     public bool InSync { get; init; }
 
     /// <summary>The highest term this replica has seen.</summary>
@@ -149,7 +149,7 @@ public sealed record CheckpointStatus
     /// <summary>Time of the last checkpoint.</summary>
     public DateTimeOffset? LastTime { get; init; }
 
-    /// <summary>How long the last checkpoint paused the guest's writes.</summary>
+    /// <summary>Time for which the last checkpoint paused the guest's writes.</summary>
     public Duration? LastPause { get; init; }
 
     /// <summary>Amount of data that the secondary has buffered since the last checkpoint.</summary>
@@ -185,7 +185,7 @@ public sealed record VerifyStatus
     /// <summary>State of the verify.</summary>
     public VerifyState State { get; init; }
 
-    /// <summary>How much of the disk has been compared, 0 to 100.</summary>
+    /// <summary>Progress from 0 to 100.</summary>
     public double Percent { get; init; }
 
     /// <summary>Size of the blocks (64Ki each) that differed. They were copied from the primary.</summary>

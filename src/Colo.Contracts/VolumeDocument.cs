@@ -6,7 +6,6 @@ using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts;
 
-/// <summary>Serializes API objects as JSON or YAML, with camelCase names, enums by name and no null fields.</summary>
 public static class VolumeDocument
 {
     public static JsonSerializerOptions JsonOptions { get; } = new()

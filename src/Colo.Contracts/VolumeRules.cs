@@ -27,7 +27,7 @@ public static partial class VolumeRules
 
     internal const string NameAllowed = "1 to 63 lower-case letters, digits or '-'";
 
-    /// <summary>The reach of qcow2 buffers with 128 KiB clusters and an L1 table of at most 32 MiB.</summary>
+    /// <summary>The largest disk that a qcow2 buffer can map with 128 KiB clusters and an L1 table of at most 32 MiB.</summary>
     internal const string MaxSize = "64Ti";
 
     private const long MaxSizeBytes = 64L << 40;

@@ -26,7 +26,6 @@ public sealed class DeviceDirectory
 
     /// <summary>Creates the directory. Waits until the previous process that used the same keeper has exited.</summary>
     /// <param name="keeperSocket">The socket of colo-keeper, which may start later.</param>
-    /// <exception cref="IOException">The directory cannot be created.</exception>
     public static async Task<DeviceDirectory> OpenAsync(string path, string keeperSocket, ILogger log)
     {
         PrivateDirectory.Create(path);

@@ -117,7 +117,6 @@ internal sealed class SlotQueue
         }
     }
 
-    /// <summary>Waits until no request is in flight.</summary>
     public void Drain()
     {
         lock (gate)

@@ -39,7 +39,6 @@ internal sealed class ServedDevice : IDisposable
 
     /// <param name="disk">Not owned.</param>
     /// <param name="announce">Called before the file is attached to the loop device.</param>
-    /// <exception cref="IOException">The device was not created.</exception>
     public static ServedDevice Create(string name, IBlockDevice disk, Action<LoopDevice> announce, ILogger log)
     {
         FuseChannel first = FuseChannel.Open();

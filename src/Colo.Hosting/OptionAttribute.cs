@@ -16,10 +16,9 @@ public sealed class OptionAttribute(string value, string description) : Attribut
     /// <summary>Overrides the name that is derived from the property. Without leading dashes.</summary>
     public string Name { get; init; } = "";
 
-    /// <summary>The smallest allowed number or duration, in command-line syntax.</summary>
+    /// <summary>The smallest allowed number or duration, in command-line syntax. <see cref="Most"/> is the largest.</summary>
     public string Least { get; init; } = "0";
 
-    /// <summary>The largest one.</summary>
     public string Most { get; init; } = "";
 
     /// <summary>A fallback environment variable, such as POD_IP from the downward API.</summary>
@@ -27,7 +26,6 @@ public sealed class OptionAttribute(string value, string description) : Attribut
 }
 
 /// <summary>The properties of this property are options too.</summary>
-/// <param name="prefix">The prefix of their names.</param>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class OptionGroupAttribute(string prefix = "") : Attribute
 {

@@ -25,15 +25,12 @@ public sealed class ProgramCommand<T>
         }
     }
 
-    /// <summary>For subcommands.</summary>
     public RootCommand Root { get; }
 
     /// <summary>Parses the options. Uses the environment of the process by default.</summary>
     /// <exception cref="OptionsException">Lists all invalid options.</exception>
     public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null) => Read(Root.Parse(arguments), environment);
 
-    /// <summary>Runs --help, a subcommand, or the program itself.</summary>
-    /// <returns>The exit code.</returns>
     public async Task<int> RunAsync(string[] arguments, Func<T, Task> run)
     {
         Root.SetAction(async (parsed, _) =>

@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Hosting;
 
-/// <summary>Logs to standard output, as text or JSON.</summary>
 public static class ProgramLog
 {
     public const string Text = "text";

@@ -6,7 +6,6 @@ using Colo.Contracts;
 
 namespace Colo.Hosting;
 
-/// <summary>Parses, validates and sets one property with an <see cref="OptionAttribute"/>.</summary>
 internal sealed class ProgramOption
 {
     private readonly OptionAttribute attribute;
@@ -43,7 +42,6 @@ internal sealed class ProgramOption
 
     private bool IsRepeatable => Type == typeof(Dictionary<string, string>);
 
-    /// <summary>All options of a type and of its groups.</summary>
     public static IEnumerable<ProgramOption> Of(object defaults, Type type, string prefix = "", params PropertyInfo[] path)
     {
         foreach (PropertyInfo property in type.GetProperties())

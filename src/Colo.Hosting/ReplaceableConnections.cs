@@ -15,7 +15,6 @@ public sealed class ReplaceableConnections(int most)
 
     private sealed record Place(IPAddress? Address, Action Close);
 
-    /// <param name="address">The client IP.</param>
     /// <param name="close">Called when this connection is replaced.</param>
     /// <returns>Call it when the connection has ended.</returns>
     public Action Enter(IPAddress? address, Action close)

@@ -38,7 +38,6 @@ public class TlsOptions
     protected virtual (string Option, string Path)[] Needed =>
         [("--tls-certificate-file", CertificatePath), ("--tls-key-file", KeyPath), ("--tls-ca-file", CaPath)];
 
-    /// <summary>Mistakes in these options. Each message names the option.</summary>
     public virtual IEnumerable<string> Faults()
     {
         if (Directory.Length == 0 && new[] { CertificateFile, KeyFile, CaFile }.Count(f => f.Length > 0) is not (0 or 3))

@@ -36,7 +36,9 @@ public sealed class AtomicFile
     private readonly int slotBytes;
     private long highestSeen;
 
-    /// <summary>The newest slot is known to be on disk. What a former process left, or a sync that failed, may be in memory only.</summary>
+    /// <summary>
+    /// True if the newest slot is known to be on disk. After a restart or a failed sync, it may be only in the page cache.
+    /// </summary>
     private bool isDurable;
 
     /// <param name="path">The directory must exist.</param>
@@ -79,7 +81,6 @@ public sealed class AtomicFile
     }
 
     /// <summary>Removes the file durably, even if it is unreadable. Succeeds if it does not exist.</summary>
-    /// <exception cref="StateFileException">The file cannot be removed.</exception>
     public void Delete()
     {
         lock (gate)
@@ -237,7 +238,7 @@ public sealed class AtomicFile
             hasNewName = slotBytes == 0 || !TryWriteSlot(image);
             if (hasNewName)
             {
-                // Zeros are written and not only allocated: a file system may need room to write into what was merely allocated.
+                // Write the zeroes, because writing to a preallocated extent may still need space.
                 byte[] whole = new byte[slotBytes == 0 ? image.Length : 2 * Math.Max(slotBytes, image.Length)];
                 image.CopyTo(whole, 0);
                 WholeFile.Replace(Path, whole);

@@ -14,9 +14,7 @@ namespace Colo.Linux;
 /// </remarks>
 public static class CacheMark
 {
-    /// <summary>Sets the mark.</summary>
     /// <returns>True if the mark existed.</returns>
-    /// <exception cref="IOException">The file cannot be opened.</exception>
     public static unsafe bool Renew(string path)
     {
         // .NET would take an advisory lock for a sharing restriction.

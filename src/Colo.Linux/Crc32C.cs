@@ -3,7 +3,6 @@ using System.Numerics;
 
 namespace Colo.Linux;
 
-/// <summary>CRC-32C (Castagnoli) of two concatenated spans.</summary>
 public static class Crc32C
 {
     public static uint Of(ReadOnlySpan<byte> first, ReadOnlySpan<byte> second = default) => ~Add(Add(uint.MaxValue, first), second);

@@ -83,7 +83,6 @@ public static class Directories
         return directory.SyncAll();
     }
 
-    /// <summary>Makes the directory's entries durable.</summary>
     public static void RequireSync(string path)
     {
         BlockStatus status = Sync(path);

@@ -14,7 +14,6 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
     private bool active;
     private int failure;
 
-    /// <summary>The first failure, or Ok.</summary>
     public BlockStatus Failure => (BlockStatus)Volatile.Read(ref failure);
 
     /// <summary>Joins the next group. Returns true if the caller must schedule <see cref="RunGroups"/>.</summary>
@@ -66,7 +65,6 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         return Failure;
     }
 
-    /// <summary>A FUA write.</summary>
     public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
     {
         if (Failure != BlockStatus.Ok)

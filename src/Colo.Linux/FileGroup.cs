@@ -10,7 +10,6 @@ public static class FileGroup
     private const uint Unchanged = uint.MaxValue;
 
     /// <summary>Requires membership in the group, or CAP_CHOWN. Does not follow symbolic links.</summary>
-    /// <exception cref="IOException">Permission is denied, or the file does not exist.</exception>
     public static void Change(string path, uint group)
     {
         if (Libc.Lchown(path, Unchanged, group) != 0)

@@ -17,11 +17,9 @@ public sealed record FileIdentity(string Name, long ChangedMicroseconds, long To
     private const long MicrosecondsPerSecond = 1_000_000;
     private const long NanosecondsPerMicrosecond = 1000;
 
-    /// <exception cref="IOException">open or statx failed.</exception>
     public static FileIdentity Of(string path) => Stat(path, sync: false);
 
     /// <summary>Syncs the file first, so that the result stays valid after a power cut.</summary>
-    /// <exception cref="IOException">open, fsync or statx failed.</exception>
     public static FileIdentity Settled(string path) => Stat(path, sync: true);
 
     private static FileIdentity Stat(string path, bool sync)

@@ -29,6 +29,5 @@ public sealed class FileOpenException(FileOpenError error, string path, string c
 
     public string Path { get; } = path;
 
-    /// <summary>The process that holds the lock, if known.</summary>
     public int? HolderPid { get; } = holderPid;
 }

@@ -105,7 +105,7 @@ internal static class HoleCheck
     private const int Length = 1 << 20;
     private const int Written = 512 << 10;
 
-    /// <summary>Writes to the middle of a new file, and asks where its data begins. False also if that cannot be tried.</summary>
+    /// <summary>Writes to the middle of a new file and seeks its first data. Also returns false if the check cannot run.</summary>
     public static bool IsReliable(string directory)
     {
         string path = Path.Combine(directory, $".holes-{Guid.NewGuid():N}");

@@ -12,7 +12,6 @@ public static class FileSync
 {
     /// <summary>The file's content and attributes survive a power cut when this returns.</summary>
     /// <param name="file">An open file without unwritten bytes in a buffer of .NET.</param>
-    /// <param name="path">Used in the error message.</param>
     /// <exception cref="IOException">fsync failed. What was written since the last successful one may be lost. HResult is the
     /// errno.</exception>
     public static void Flush(SafeFileHandle file, string path)

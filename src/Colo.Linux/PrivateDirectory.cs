@@ -15,8 +15,6 @@ public static class PrivateDirectory
     private const int Permissions = 0x1ff;
 
     /// <summary>Creates the directory and its missing parents. Restricts the mode of an existing directory.</summary>
-    /// <exception cref="UnsafeDirectoryException">Another user can change what is in it.</exception>
-    /// <exception cref="IOException">It cannot be created.</exception>
     public static void Create(string path, UnixFileMode mode = OwnerOnly)
     {
         Require(path);
@@ -28,8 +26,6 @@ public static class PrivateDirectory
     /// Removes the permissions that <paramref name="mode"/> does not have. Other users can then no longer reach the files in it, whatever
     /// their modes.
     /// </summary>
-    /// <exception cref="UnsafeDirectoryException">Another user can change what is in it.</exception>
-    /// <exception cref="IOException">Its mode cannot be changed.</exception>
     public static void Close(string path, UnixFileMode mode = OwnerOnly)
     {
         UnixFileMode present = Require(path);
@@ -44,7 +40,6 @@ public static class PrivateDirectory
     /// accepted. So is one with the sticky bit, where each user can remove only their own files.
     /// </summary>
     /// <returns>Its mode.</returns>
-    /// <exception cref="UnsafeDirectoryException">The check failed.</exception>
     public static UnixFileMode Require(string path)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));

@@ -5,7 +5,6 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
 
-/// <summary>Files that only the user of this process can read or write.</summary>
 public static class PrivateFile
 {
     /// <summary>0600.</summary>

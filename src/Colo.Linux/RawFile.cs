@@ -50,7 +50,6 @@ public sealed class RawFile : ILocalDisk
 
     public BlockStatus FlushFailure => durability.Failure;
 
-    /// <exception cref="FileOpenException">See <see cref="FileOpenError"/> for the causes.</exception>
     public static RawFile Open(string path, RawFileOptions? options = null) =>
         RawFileOpener.Open(path, options ?? RawFileOptions.Default);
 
@@ -205,7 +204,6 @@ public sealed class RawFile : ILocalDisk
         }
     }
 
-    /// <summary>Bytes that the file takes on its file system.</summary>
     public long GetAllocatedBytes()
     {
         if (!descriptor.TryEnter())

@@ -5,7 +5,6 @@ using Colo.Linux.Native;
 
 namespace Colo.Linux;
 
-/// <summary>Opens, locks and probes a file. Reports failures as <see cref="FileOpenException"/>.</summary>
 internal static class RawFileOpener
 {
     private const int MaxWorkersAllowed = 64;

@@ -8,7 +8,7 @@ namespace Colo.Linux;
 /// <param name="path">If its directory is missing, no file is written.</param>
 public sealed class SlowFlushNote(string path)
 {
-    /// <summary>A disk tries for longer than this before it gives up a write. So ordinary flushes make no file.</summary>
+    /// <summary>A disk retries for longer than this before it fails a write. Ordinary flushes are faster and create no file.</summary>
     private static readonly TimeSpan SlowThreshold = TimeSpan.FromMilliseconds(300);
 
     private readonly Lock gate = new();

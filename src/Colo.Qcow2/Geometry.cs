@@ -27,7 +27,6 @@ internal sealed class Geometry(int clusterBits, bool extendedL2)
 
     public int GrainBytes => 1 << GrainBits;
 
-    /// <summary>64-bit words in an L2 entry.</summary>
     public int EntryWords { get; } = extendedL2 ? 2 : 1;
 
     public int EntryBytes => EntryWords * sizeof(ulong);
@@ -46,16 +45,12 @@ internal sealed class Geometry(int clusterBits, bool extendedL2)
 
     public int L1Index(long diskOffset) => (int)(diskOffset >> (clusterBits + l2Bits));
 
-    /// <summary>End of the part of the disk that one L2 table maps.</summary>
     public long TableEnd(long diskOffset) => (L1Index(diskOffset) + 1L) << (clusterBits + l2Bits);
 
-    /// <summary>End of the part of the disk that one slice maps.</summary>
     public long SliceEnd(long diskOffset) => ((diskOffset >> (clusterBits + sliceBits)) + 1) << (clusterBits + sliceBits);
 
-    /// <summary>Index of the slice in its L2 table.</summary>
     public int SliceIndex(long diskOffset) => (int)(diskOffset >> (clusterBits + sliceBits)) & (SlicesPerTable - 1);
 
-    /// <summary>Index of the entry in its slice.</summary>
     public int EntryIndex(long diskOffset) => (int)(diskOffset >> clusterBits) & (SliceEntries - 1);
 
     /// <summary>The bits of the grains that [from, to) of a cluster touches.</summary>

@@ -45,7 +45,6 @@ public sealed class ImageFile : IImageFile
 
     public long LengthBytes => RandomAccess.GetLength(handle);
 
-    /// <exception cref="IOException">It cannot be opened.</exception>
     public static ImageFile Open(string path, bool readOnly = false)
     {
         FileAccess access = readOnly ? FileAccess.Read : FileAccess.ReadWrite;
@@ -53,7 +52,6 @@ public sealed class ImageFile : IImageFile
     }
 
     /// <summary>Creates an empty file in place of any that has this name. Only this user can read it.</summary>
-    /// <exception cref="IOException">It cannot be created.</exception>
     public static ImageFile Create(string path) => new(path, PrivateFile.Create(path), isReadOnly: false);
 
     public BlockStatus Read(long offsetBytes, Span<byte> destination)

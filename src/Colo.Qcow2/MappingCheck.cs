@@ -17,7 +17,6 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
     private readonly Geometry geometry = header.Geometry;
     private readonly long fileEnd = header.Geometry.ClustersFor(file.LengthBytes) << header.Geometry.ClusterBits;
 
-    /// <summary>The clusters that hold tables.</summary>
     private readonly HashSet<long> tables = [];
 
     /// <summary>Size of the tables and of the grains with data.</summary>
@@ -83,7 +82,6 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
         AllocatedBytes += (long)BitOperations.PopCount(entry.Data) << geometry.GrainBits;
     }
 
-    /// <summary>Claims the clusters that the entries of a table refer to.</summary>
     private void ClaimAll(ulong[] entries, long table, string what)
     {
         for (int i = 0; i < entries.Length; i++)

@@ -7,7 +7,6 @@ namespace Colo.Qcow2;
 
 internal enum RunKind
 {
-    /// <summary>The slice that maps the offset is not in memory.</summary>
     NotLoaded,
     Hole,
     Zero,
@@ -121,7 +120,6 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
         return status;
     }
 
-    /// <summary>Offset in the file of an entry of a slice.</summary>
     public long EntryOffset(L2Slice slice, int index) =>
         (long)(l1[slice.L1Index] & L2Entry.OffsetMask) + ((long)slice.SliceIndex * geometry.SliceBytes)
         + ((long)index * geometry.EntryBytes);

@@ -10,10 +10,8 @@ public enum Qcow2Fault
     /// <summary>The image is read-only, because it does not have the layout of a checkpoint buffer.</summary>
     NotWritable,
 
-    /// <summary>QEMU marked the image corrupt.</summary>
     MarkedCorrupt,
 
-    /// <summary>A field has a value that the format does not allow.</summary>
     InvalidField,
 
     /// <summary>A size is above QEMU's limits.</summary>
@@ -37,6 +35,5 @@ public sealed class Qcow2Exception(Qcow2Fault fault, string path, long offsetByt
 
     public string Path => path;
 
-    /// <summary>Offset of the rejected field in the file.</summary>
     public long OffsetBytes => offsetBytes;
 }

@@ -119,8 +119,6 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
     /// </summary>
     public static long L1OffsetOf(Geometry geometry) => 3L << geometry.ClusterBits;
 
-    /// <summary>The header of a new checkpoint buffer.</summary>
-    /// <exception cref="ArgumentException">The name of the backing file is too long.</exception>
     public byte[] ToBytes(string? backingFormat)
     {
         byte[] name = Encoding.UTF8.GetBytes(BackingFile ?? "");

@@ -37,7 +37,6 @@ public sealed partial class Qcow2Image
 
     /// <summary>Writes an empty checkpoint buffer into an empty file. The cost does not depend on the size of the disk.</summary>
     /// <param name="clusterBits">log2 of the cluster size, 14 to 21. A grain is a 32nd of a cluster: 4 KiB by default.</param>
-    /// <exception cref="ArgumentException">The format does not allow these values.</exception>
     /// <exception cref="Qcow2Exception">The file cannot be written. It is disposed.</exception>
     public static Qcow2Image Create(IImageFile file, long lengthBytes, Qcow2Backing? backing = null, int clusterBits = DefaultClusterBits)
     {
@@ -264,8 +263,7 @@ public sealed partial class Qcow2Image
     }
 
     /// <summary>
-    /// Marks the grains of one slice that have no data as zero. They have no other content, so this covers a grain at either end as a
-    /// whole.
+    /// Marks the grains of one slice that have no data as zero. A partly covered grain is marked whole, because it has no other content.
     /// </summary>
     private BlockStatus MarkZero(long from, long to)
     {
@@ -295,7 +293,6 @@ public sealed partial class Qcow2Image
         }
     }
 
-    /// <summary>Writes zero bytes where there is data.</summary>
     private BlockStatus OverwriteData(long from, long to)
     {
         BlockStatus status = BlockStatus.Ok;

@@ -24,7 +24,6 @@ public sealed class ClusterAccess : IDisposable
 
     public TimeSpan RequestTimeout { get; }
 
-    /// <exception cref="OptionsException">Kubernetes is enabled, but its configuration is invalid.</exception>
     public static ClusterAccess Open(AgentOptions options)
     {
         TimeSpan timeout = options.Limits.KubernetesTimeout;

@@ -62,7 +62,6 @@ public sealed class NodeCertificate(
         }
     }
 
-    /// <summary>Returns why a new certificate is needed, or null.</summary>
     private string? DueReason(bool renewEarly)
     {
         try

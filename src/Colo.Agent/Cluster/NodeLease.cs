@@ -6,7 +6,6 @@ using k8s.Models;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>The result of the last attempt to renew the Lease.</summary>
 public enum NodeLeaseState
 {
     /// <summary>Not in a cluster, or not tried yet.</summary>
@@ -89,7 +88,7 @@ public sealed class NodeLease(
         }
     }
 
-    /// <summary>The Lease invites calls, so it is only written after the agent has started.</summary>
+    /// <summary>The operator calls the agent when it sees the Lease, so the agent writes it only after startup.</summary>
     private async Task ReadyAsync(CancellationToken token)
     {
         TaskCompletionSource ready = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -2,11 +2,9 @@ using System.Net;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>The address at which others reach a listener of this process.</summary>
 public static class AdvertisedAddress
 {
     /// <param name="configured">A host:port that takes precedence, or empty. Port 0 stands for the bound port.</param>
-    /// <param name="bound">The listener's endpoint.</param>
     /// <param name="nodeIp">Replaces a wildcard address. Empty if unknown.</param>
     public static string Of(string configured, IPEndPoint bound, string nodeIp)
     {

@@ -26,7 +26,6 @@ public static class AgentDirectories
         SecureMemory(options);
     }
 
-    /// <summary>The directory of this node's buffers in memory.</summary>
     public static string Memory(AgentOptions options) => Path.Combine(options.MemoryBufferDirectory, options.NodeName);
 
     private static void SecureMemory(AgentOptions options)

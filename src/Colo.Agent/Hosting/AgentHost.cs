@@ -13,13 +13,11 @@ using Prometheus;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Registers the agent's services and endpoints.</summary>
 public static class AgentHost
 {
     /// <summary>The time for stopping the listeners, after the disks are closed.</summary>
     private static readonly TimeSpan AfterDraining = TimeSpan.FromSeconds(5);
 
-    /// <exception cref="OptionsException">Something that the options name cannot be used.</exception>
     public static WebApplication Build(AgentOptions options)
     {
         // By default the host watches its whole content root for configuration changes. With a pool below it, every guest write would wake

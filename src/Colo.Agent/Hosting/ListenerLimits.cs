@@ -6,7 +6,6 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Limits that protect the HTTP listeners from untrusted clients.</summary>
 public static class ListenerLimits
 {
     /// <summary>Maximum number of gRPC connections: for operators (leader, standby, their successors), coloctl and probes.</summary>
@@ -27,7 +26,6 @@ public static class ListenerLimits
     /// </summary>
     public const int ConnectionsPerAddress = 32;
 
-    /// <summary>Maximum number of concurrent calls per connection.</summary>
     public const int StreamsPerConnection = 100;
 
     /// <summary>The largest request, Prepare, has a handful of names, each of at most 253 characters.</summary>
@@ -39,7 +37,6 @@ public static class ListenerLimits
     /// <summary>The timeout of a TLS handshake. A slower peer is hostile or dead.</summary>
     public static readonly TimeSpan TlsHandshake = TimeSpan.FromSeconds(10);
 
-    /// <summary>The timeout for receiving the headers of a request.</summary>
     public static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(10);
 
     /// <summary>Idle connections are closed after this time. An open Watch is not idle. Prometheus and coloctl reconnect.</summary>

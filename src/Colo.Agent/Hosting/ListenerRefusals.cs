@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>Closes a connection above a listener's limit, with a rate-limited log message.</summary>
 public sealed class ListenerRefusals(TimeProvider time, ILogger<ListenerRefusals> log)
 {
     private readonly PeerLogLimit limit = new(time);

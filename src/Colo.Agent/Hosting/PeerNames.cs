@@ -29,7 +29,6 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
     private readonly PeerLogLimit limit = new(time);
     private readonly ConcurrentDictionary<string, long> refusals = new(StringComparer.Ordinal);
 
-    /// <summary>The number of rejections for each kind of connection.</summary>
     public IReadOnlyDictionary<string, long> Refusals => refusals;
 
     /// <summary>Returns why the caller may not call the agent, or null. The certificate, if any, must already be verified.</summary>

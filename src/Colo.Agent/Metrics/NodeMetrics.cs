@@ -7,7 +7,6 @@ using Prometheus;
 
 namespace Colo.Agent.Metrics;
 
-/// <summary>The metrics of the node: pools, Lease, certificate and rejected peers. Copied at each scrape.</summary>
 public sealed class NodeMetrics
 {
     private static readonly string[] Node = ["node"];

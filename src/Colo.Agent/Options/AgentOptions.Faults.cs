@@ -2,7 +2,6 @@ using System.Net;
 
 namespace Colo.Agent.Options;
 
-/// <summary>Validates the options at startup.</summary>
 public sealed partial class AgentOptions
 {
     /// <summary>sockaddr_un holds 108 bytes; a volume's socket adds its uid (63) and "-vmview.sock".</summary>

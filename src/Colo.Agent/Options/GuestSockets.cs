@@ -2,7 +2,6 @@ using System.Globalization;
 
 namespace Colo.Agent.Options;
 
-/// <summary>Parses the group and the mode of the guests' unix sockets.</summary>
 public static class GuestSockets
 {
     /// <summary>Only read and write permissions apply to a socket.</summary>
@@ -11,7 +10,6 @@ public static class GuestSockets
         | UnixFileMode.GroupRead | UnixFileMode.GroupWrite
         | UnixFileMode.OtherRead | UnixFileMode.OtherWrite;
 
-    /// <summary>Returns null unless the text is a numeric group ID.</summary>
     public static uint? ParseGroup(string text) =>
         uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out uint group) && group <= int.MaxValue ? group : null;
 

@@ -27,7 +27,6 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
     /// <summary>False until every pool was probed once, and while any failed its last probe.</summary>
     public bool IsHealthy => health.Count == options.Pools.Count && health.Values.All(p => p.IsHealthy);
 
-    /// <summary>Starts the threads of the probes.</summary>
     public TaskScheduler Scheduler { get; init; } = TaskScheduler.Default;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)

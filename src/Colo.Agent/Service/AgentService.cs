@@ -6,7 +6,6 @@ using Grpc.Core;
 
 namespace Colo.Agent.Service;
 
-/// <summary>The agent's gRPC service. Validates each request, passes it to the registry and maps faults to status codes.</summary>
 public sealed class AgentService(
     IReplicaRegistry replicas,
     PrepareParser parser,

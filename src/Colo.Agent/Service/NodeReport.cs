@@ -7,7 +7,6 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Agent.Service;
 
-/// <summary>The status of the node, for Status and for the heartbeat of Watch.</summary>
 public sealed class NodeReport(
     AgentOptions options,
     AgentIdentity identity,

@@ -242,14 +242,12 @@ public sealed class ReplicaRegistry(
         }
     }
 
-    /// <returns>Null if there is no such replica.</returns>
     /// <exception cref="VolumeFaultException">The replica may be in a pool that has not been read yet.</exception>
     private string? RequirePoolOf(string uid) =>
         PoolOf(uid) ?? (IsAdopted
             ? null
             : throw new VolumeFaultException(VolumeFaultKind.Unavailable, $"node {options.NodeName} is still opening its replicas"));
 
-    /// <summary>Calls an existing replica and broadcasts its new status.</summary>
     private Task<VolumeStatus> ChangeAsync(VolumeRef volume, Func<Replica, Task> call) =>
         CallAsync(volume.Uid, (Find(volume.Uid) ?? throw NotFound(volume.Uid)).Pool, async replica =>
         {

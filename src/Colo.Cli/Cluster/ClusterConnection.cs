@@ -19,7 +19,6 @@ internal sealed class ClusterConnection : IDisposable
 
     public IKubernetes Client { get; }
 
-    /// <summary>The API server's URL.</summary>
     public string Server { get; }
 
     /// <summary>Null inside a pod, where there is no kubeconfig.</summary>
@@ -28,10 +27,8 @@ internal sealed class ClusterConnection : IDisposable
     /// <summary>From --namespace, then from the context, then "default".</summary>
     public string Namespace { get; }
 
-    /// <summary>Timeout of each call.</summary>
     public TimeSpan Timeout { get; }
 
-    /// <exception cref="CommandException">The kubeconfig is missing or unusable.</exception>
     public static ClusterConnection Open(string? kubeconfig, string? context, string? @namespace, TimeSpan timeout)
     {
         try

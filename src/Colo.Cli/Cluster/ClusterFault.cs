@@ -4,10 +4,8 @@ using k8s.Exceptions;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Converts API errors to a one-line message and an exit code.</summary>
 internal static class ClusterFault
 {
-    /// <exception cref="CommandException">The call failed.</exception>
     public static async Task<T> ExplainedAsync<T>(ClusterConnection cluster, Func<Task<T>> call)
     {
         try

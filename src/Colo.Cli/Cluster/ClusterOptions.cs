@@ -75,11 +75,9 @@ internal static class ClusterOptions
         return command;
     }
 
-    /// <exception cref="CommandException">The kubeconfig is missing or unusable.</exception>
     public static ClusterConnection Connect(this ParseResult parsed, TimeSpan readTimeout) =>
         ClusterConnection.Open(parsed.GetValue(Kubeconfig), parsed.GetValue(Context), parsed.GetValue(Namespace), readTimeout);
 
-    /// <summary>For commands that only read.</summary>
     public static TimeSpan TimeoutOfReading(this ParseResult parsed) => parsed.GetValue(Timeout) is { } given ? given : ReadTimeout;
 
     public static TimeSpan TimeoutOfRequest(this ParseResult parsed) => parsed.GetValue(Timeout) is { } given ? given : RequestTimeout;

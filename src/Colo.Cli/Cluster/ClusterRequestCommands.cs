@@ -5,7 +5,6 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Commands that submit a request to the operator and wait for its result.</summary>
 internal static class ClusterRequestCommands
 {
     private static readonly Argument<string> Volume =

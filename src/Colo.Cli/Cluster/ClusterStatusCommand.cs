@@ -16,7 +16,6 @@ internal enum ClusterOutput
     Yaml,
 }
 
-/// <summary>`coloctl status`: lists the volumes, or shows the details of one.</summary>
 internal static class ClusterStatusCommand
 {
     /// <summary>The displayed ages change even without a watch event.</summary>

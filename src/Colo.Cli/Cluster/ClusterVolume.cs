@@ -60,7 +60,6 @@ internal sealed class ClusterVolume
         return copy;
     }
 
-    /// <exception cref="CommandException">The object cannot be parsed.</exception>
     public ReplicatedVolume Readable() => Volume ??
         throw new CommandException(
             ExitCode.Failed, $"{Namespace}/{Name} is not a ReplicatedVolume that this version of coloctl reads: {Problem}");

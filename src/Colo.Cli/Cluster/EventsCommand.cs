@@ -5,7 +5,6 @@ using Spectre.Console;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>`coloctl events`: lists the Events of volumes, oldest first.</summary>
 internal static class EventsCommand
 {
     public static Command Create()

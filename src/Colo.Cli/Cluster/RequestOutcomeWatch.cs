@@ -8,7 +8,6 @@ namespace Colo.Cli.Cluster;
 
 internal enum RequestProgress
 {
-    /// <summary>The request is waiting or running.</summary>
     Pending,
 
     /// <summary>The annotation is gone, but the status has no result yet.</summary>

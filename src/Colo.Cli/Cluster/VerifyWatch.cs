@@ -4,7 +4,6 @@ using Colo.Cli.Status;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Waits for a running verify to finish.</summary>
 internal static class VerifyWatch
 {
     private static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);

@@ -26,7 +26,6 @@ internal sealed class VolumeClient
 
     public ClusterConnection Cluster { get; }
 
-    /// <returns>Null if the volume does not exist.</returns>
     public Task<ClusterVolume?> FindAsync(string @namespace, string name, CancellationToken token) =>
         ClusterFault.ExplainedAsync(Cluster, async () =>
         await resources.FindAsync(new ObjectKey(@namespace, name), token) is { } found ? new ClusterVolume(found) : null);

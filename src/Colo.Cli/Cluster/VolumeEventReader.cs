@@ -9,12 +9,10 @@ internal sealed record ClusterEvent(
     DateTimeOffset Time, DateTimeOffset First, int Count, string Type, string Namespace, string Volume, string VolumeUid, string Reason,
     string Message);
 
-/// <summary>Reads the Events about volumes, sorted by time.</summary>
 internal static class VolumeEventReader
 {
     /// <param name="namespace">Null: all namespaces.</param>
     /// <param name="name">Null: all volumes.</param>
-    /// <exception cref="CommandException">The Events cannot be read.</exception>
     public static Task<IReadOnlyList<ClusterEvent>> ReadAsync(
         ClusterConnection cluster, string? @namespace, string? name, CancellationToken token) =>
         ClusterFault.ExplainedAsync<IReadOnlyList<ClusterEvent>>(cluster, async () =>

@@ -1,11 +1,9 @@
 namespace Colo.Cli.Cluster;
 
-/// <summary>Finds a volume by name. The error lists the existing volumes.</summary>
 internal static class VolumeLookup
 {
     private const int NamesShown = 20;
 
-    /// <exception cref="CommandException">No volume matches, or several do.</exception>
     public static async Task<ClusterVolume> FindAsync(VolumeClient client, string name, bool allNamespaces, CancellationToken token)
     {
         if (name.Length == 0 || name.Contains('/', StringComparison.Ordinal))

@@ -27,7 +27,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
     /// <summary>The value only has to differ from that of an earlier request.</summary>
     public static VolumeRequest Checkpoint() => new("checkpoint", Guid.NewGuid().ToString("N"));
 
-    /// <summary>The value names the comparison in status.verify.</summary>
+    /// <summary>The value becomes the ID in status.verify.</summary>
     public static VolumeRequest Verify() => new("verify", Guid.NewGuid().ToString("N"));
 
     public static VolumeRequest SwitchOver(string node) => new("switchover", node);

@@ -6,7 +6,6 @@ using Spectre.Console.Rendering;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Renders one line per volume.</summary>
 internal static class VolumeTable
 {
     private static readonly string[] Columns = ["NAME", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"];

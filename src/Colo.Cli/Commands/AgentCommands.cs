@@ -4,7 +4,6 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Commands that list, start, stop and kill the two agents, and show logs.</summary>
 internal static class AgentCommands
 {
     public static Command List()

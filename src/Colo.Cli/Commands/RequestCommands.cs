@@ -7,7 +7,6 @@ using Colo.Control;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Commands that submit a request to the control loop and wait for its result.</summary>
 internal static class RequestCommands
 {
     public static Command Checkpoint()
@@ -121,7 +120,6 @@ internal static class RequestCommands
         return ExitCode.Ok;
     }
 
-    /// <exception cref="CommandException">The request failed or timed out.</exception>
     private static async Task<ControlReply> RequireAsync(
         LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
     {

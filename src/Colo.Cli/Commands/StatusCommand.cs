@@ -109,7 +109,6 @@ internal static class StatusCommand
     }
 
     /// <returns>Driven is true if the control loop answered. Otherwise the status comes from the records and the agents.</returns>
-    /// <exception cref="CommandException">The installation or the volume does not exist.</exception>
     private static async Task<(IReadOnlyList<VolumeReport> Reports, bool Driven)> ReadAsync(
         LocalLayout layout, string? volume, CancellationToken token)
     {

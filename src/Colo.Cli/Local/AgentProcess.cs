@@ -4,7 +4,6 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-/// <summary>Starts, finds and stops one local colo-agent.</summary>
 public sealed class AgentProcess
 {
     private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(30);
@@ -47,7 +46,6 @@ public sealed class AgentProcess
         process.Start(binary, arguments);
     }
 
-    /// <summary>Waits until the agent answers a Status call.</summary>
     /// <exception cref="CommandException">The agent exited or timed out. The message includes the end of its log.</exception>
     public async Task WaitUntilAnsweringAsync(CancellationToken token)
     {

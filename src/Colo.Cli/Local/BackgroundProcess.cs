@@ -12,7 +12,6 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
 
     public string LogFile { get; } = logFile;
 
-    /// <summary>Null if the process is not running.</summary>
     public int? Pid
     {
         get

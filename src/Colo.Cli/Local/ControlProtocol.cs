@@ -10,13 +10,13 @@ namespace Colo.Cli.Local;
 /// <param name="Volume">Its name; null: all (status) or the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
-    /// <summary>switchover: the node; null: the present secondary.</summary>
+    /// <summary>The target node of a switchover. Null: the current secondary.</summary>
     public string? To { get; init; }
 
-    /// <summary>verify: names the comparison in status.verify.</summary>
+    /// <summary>The ID of a verify in status.verify.</summary>
     public string? Id { get; init; }
 
-    /// <summary>failover; its term is filled in by the loop.</summary>
+    /// <summary>The control loop fills in the term.</summary>
     public FailoverRequest? Failover { get; init; }
 }
 
@@ -26,7 +26,6 @@ public sealed record ControlReply(bool Done, string Message)
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
 }
 
-/// <summary>A volume with its status and recent events.</summary>
 public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<VolumeEvent> Events);
 
 internal static class ControlJson

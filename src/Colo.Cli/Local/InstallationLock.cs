@@ -10,7 +10,6 @@ internal static class InstallationLock
 
     private static readonly TimeSpan Retry = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>Waits until no other command holds it.</summary>
     public static async Task<IDisposable> TakeAsync(LocalLayout layout, CancellationToken token)
     {
         while (true)

@@ -10,9 +10,7 @@ namespace Colo.Cli.Local;
 /// </summary>
 public sealed class LocalLayout
 {
-    /// <summary>
-    /// A unix socket's path has 107 bytes; the agent adds up to 76 of its own (uid and suffix), "/node-a" comes before it.
-    /// </summary>
+    /// <summary>A unix socket's path has at most 107 bytes. The agent adds up to 76 (UID and suffix), and "/node-a" adds 7.</summary>
     private const int LongestRunDirectory = 107 - 76 - 7;
 
     public LocalLayout(string directory)
@@ -80,7 +78,6 @@ public sealed class LocalLayout
     /// Requires that no other user created one of the directories, or can write to it. Those in /tmp and /dev/shm are gone after a reboot,
     /// and another user could then create them, read the buffers, and answer in place of the control loop.
     /// </summary>
-    /// <exception cref="UnsafeDirectoryException">Another user created a directory or can write to it.</exception>
     public void RequireOwn()
     {
         foreach (string directory in new[] { Root, Run, MemoryBuffers })
@@ -93,7 +90,6 @@ public sealed class LocalLayout
         }
     }
 
-    /// <exception cref="UnsafeDirectoryException">As <see cref="RequireOwn"/>.</exception>
     public void Create(IEnumerable<string> nodes, IEnumerable<string> pools)
     {
         Directories.Create(Root);

@@ -10,7 +10,6 @@ namespace Colo.Cli.Local;
 /// <summary>One agent of this installation. Its port stays the same after a restart.</summary>
 public sealed record LocalAgent(string Node, int MetricsPort);
 
-/// <summary>A volume's UID, manifest and pending requests.</summary>
 public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIntent Intent)
 {
     public string Name => Manifest.Metadata.Name;
@@ -23,7 +22,6 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 
     public IEnumerable<string> Pools => Volumes.Select(v => v.Manifest.Spec.StoragePool).Append("default").Distinct(StringComparer.Ordinal);
 
-    /// <returns>Null if there is no installation.</returns>
     /// <exception cref="CommandException">The file exists but is unusable.</exception>
     /// <exception cref="UnsafeDirectoryException">Another user can modify the installation.</exception>
     public static LocalState? Load(LocalLayout layout)
@@ -46,7 +44,6 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         }
     }
 
-    /// <exception cref="CommandException">There is no installation.</exception>
     public static LocalState LoadRequired(LocalLayout layout) =>
         Load(layout) ?? throw new CommandException(
             ExitCode.NotRunning, $"nothing is set up in {layout.Root}; `coloctl local up -f volume.yaml` does that");

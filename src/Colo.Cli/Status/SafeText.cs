@@ -3,7 +3,6 @@ using Spectre.Console;
 
 namespace Colo.Cli.Status;
 
-/// <summary>Removes control characters from untrusted text.</summary>
 internal static class SafeText
 {
     public static Text Of(string text, Style? style = null) => new(Printable.Of(text), style);

@@ -15,7 +15,7 @@ public static class StatusView
     /// <summary>`coloctl events` and the log show older events.</summary>
     private const int EventsShown = 8;
 
-    /// <param name="wide">Conditions, finalizers and all events too.</param>
+    /// <param name="wide">Also shows conditions, finalizers and all events.</param>
     public static void Render(IAnsiConsole console, VolumeReport report, DateTimeOffset now, bool wide = false)
     {
         ReplicatedVolume volume = report.Volume;

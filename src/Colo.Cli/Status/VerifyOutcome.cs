@@ -3,7 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Status;
 
-/// <summary>Converts a verify result to a message and an exit code, for cluster and local commands.</summary>
 internal static class VerifyOutcome
 {
     public static string Describe(VerifyStatus verify)
@@ -20,7 +19,6 @@ internal static class VerifyOutcome
         };
     }
 
-    /// <exception cref="CommandException">The verify did not complete.</exception>
     public static int Report(string volume, VerifyStatus ended)
     {
         if (ended.State != VerifyState.Completed)

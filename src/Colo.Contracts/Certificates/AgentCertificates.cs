@@ -1,6 +1,5 @@
 namespace Colo.Contracts;
 
-/// <summary>The content of an agent's CertificateSigningRequest, which the operator signs.</summary>
 public static class AgentCertificates
 {
     public const string Signer = "colo.dev/agent";

@@ -4,7 +4,6 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace Colo.Contracts;
 
-/// <summary>A program's certificate with its key and intermediates, and the CAs that it trusts.</summary>
 public sealed class CertificateSet
 {
     private CertificateSet(X509Certificate2 leaf, X509Certificate2Collection intermediates, X509Certificate2Collection authorities)
@@ -19,7 +18,6 @@ public sealed class CertificateSet
 
     public X509Certificate2Collection Authorities { get; }
 
-    /// <summary>The certificate as a TLS server presents it, with its intermediates.</summary>
     public SslStreamCertificateContext Context { get; }
 
     public DateTime NotAfter => Leaf.NotAfter.ToUniversalTime();

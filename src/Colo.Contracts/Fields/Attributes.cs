@@ -96,7 +96,6 @@ public sealed class TextAttribute(int maxLength) : LimitAttribute
     internal static int CountCharacters(string text) => text.EnumerateRunes().Count();
 }
 
-/// <summary>Size of a map of strings.</summary>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class MapAttribute(int maxEntries, int maxValueLength) : LimitAttribute
 {
@@ -115,6 +114,5 @@ public sealed class MapAttribute(int maxEntries, int maxValueLength) : LimitAttr
     };
 }
 
-/// <summary>The field cannot be changed after the volume is created.</summary>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class ImmutableAttribute : Attribute;

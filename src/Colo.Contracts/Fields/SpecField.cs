@@ -26,7 +26,6 @@ public sealed class SpecField
         Limits = [.. property.GetCustomAttributes<LimitAttribute>().Select(limit => limit.ApplyTo(this))];
     }
 
-    /// <summary>The fields and sections directly under <c>spec</c>.</summary>
     public static IReadOnlyList<SpecField> TopLevel { get; } = FieldsOf(typeof(ReplicatedVolumeSpec), null);
 
     public static IReadOnlyList<SpecField> All { get; } = [.. TopLevel.SelectMany(WithDescendants)];

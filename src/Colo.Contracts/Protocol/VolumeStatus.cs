@@ -5,7 +5,7 @@ namespace Colo.Contracts;
 
 public sealed partial class VolumeStatus
 {
-    /// <summary>The longest honest messages have about 500 characters.</summary>
+    /// <summary>The longest messages of a correct agent have about 500 characters.</summary>
     public const int MaxTextLength = 600;
 
     /// <summary>A smaller status is far below the operator's limit, so its texts need no check.</summary>

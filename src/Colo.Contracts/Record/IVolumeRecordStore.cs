@@ -20,7 +20,6 @@ public interface IVolumeRecordStore
     /// <summary>Location of the record, for messages.</summary>
     string Location { get; }
 
-    /// <summary>Returns null if there is no record.</summary>
     Task<VolumeRecord?> ReadAsync(CancellationToken token);
 
     /// <summary>Writes the record unless one exists. It gets revision 1, but a rebuilt record keeps its own revision.</summary>

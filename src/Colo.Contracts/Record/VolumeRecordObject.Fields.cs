@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Contracts;
 
-// Converts between the record and the fields of the status.
 public sealed partial class VolumeRecordObject
 {
     private const string Term = "term";
@@ -42,7 +41,6 @@ public sealed partial class VolumeRecordObject
         }
     }
 
-    /// <summary>Returns null if the status holds no record.</summary>
     private static VolumeRecord? FromFields(string uid, JsonElement volume, string location)
     {
         if (Member(volume, "status") is not { ValueKind: JsonValueKind.Object } status

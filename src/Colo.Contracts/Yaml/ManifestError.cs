@@ -8,7 +8,6 @@ public sealed record ManifestError(string File, long Line, long Column, string P
         $"{File}:{Line}:{Column}: {(Path.Length == 0 ? "" : Path + ": ")}{Message}";
 }
 
-/// <summary>An invalid manifest, with all of its errors.</summary>
 public sealed class ManifestException(IReadOnlyList<ManifestError> errors)
     : Exception(string.Join(Environment.NewLine, errors))
 {

@@ -6,11 +6,8 @@ namespace Colo.Contracts.Yaml;
 /// <summary>Reads the ReplicatedVolumes of a YAML file and validates them as the API server would. Reports all errors together.</summary>
 public static class VolumeManifest
 {
-    /// <exception cref="ManifestException">The manifest is invalid.</exception>
     public static IReadOnlyList<ReplicatedVolume> ReadFile(string path) => Parse(File.ReadAllText(path), path);
 
-    /// <param name="file">The file name for error messages.</param>
-    /// <exception cref="ManifestException">The manifest is invalid.</exception>
     public static IReadOnlyList<ReplicatedVolume> Parse(string text, string file = "manifest")
     {
         List<ManifestError> errors = [];

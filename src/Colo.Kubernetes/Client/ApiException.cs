@@ -32,10 +32,8 @@ public enum ApiErrorKind
     /// <summary>Any other 4xx. A retry would fail too.</summary>
     Rejected,
 
-    /// <summary>The response exceeds the caller's size limit.</summary>
     TooLong,
 
-    /// <summary>The response cannot be parsed.</summary>
     Malformed,
 }
 

@@ -3,7 +3,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>One page of a list, parsed item by item from the bytes of the answer.</summary>
 internal sealed class ListPage<T>
 {
     private readonly ResourceType<T> type;

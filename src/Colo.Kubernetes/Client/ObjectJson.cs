@@ -6,7 +6,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Parses objects directly from UTF-8 bytes.</summary>
 internal static class ObjectJson
 {
     /// <summary>

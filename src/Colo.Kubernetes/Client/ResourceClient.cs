@@ -41,7 +41,6 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> GetAsync(ObjectKey key, CancellationToken token) =>
         SendAsync(HttpMethod.Get, Type.ObjectPath(key), null, token);
 
-    /// <summary>Like <see cref="GetAsync"/>, but returns null if the object does not exist.</summary>
     public async Task<Resource<T>?> FindAsync(ObjectKey key, CancellationToken token)
     {
         try

@@ -43,7 +43,6 @@ public sealed record ResourceType<T>(string Group, string Version, string Plural
     }
 }
 
-/// <summary>The built-in types that this system reads or writes.</summary>
 public static class ResourceTypes
 {
     public static ResourceType<V1Node> Nodes { get; } = Core<V1Node>("nodes", "Node");

@@ -2,7 +2,6 @@ using System.Buffers;
 
 namespace Colo.Kubernetes;
 
-/// <summary>A complete response body in a pooled array.</summary>
 internal sealed class ResponseBody : IDisposable
 {
     private const int FirstBytes = 16 * 1024;

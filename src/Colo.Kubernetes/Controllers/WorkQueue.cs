@@ -34,7 +34,6 @@ public sealed class WorkQueue : IDisposable
     /// <summary>Label of its metrics.</summary>
     public string Name { get; }
 
-    /// <summary>Keys ready to be worked on now.</summary>
     public int Depth => ready.Reader.Count;
 
     public void Add(ObjectKey key)

@@ -7,7 +7,6 @@ public sealed record LeaderElectionOptions
 
     public required string Namespace { get; init; }
 
-    /// <summary>Name of the Lease.</summary>
     public required string Name { get; init; }
 
     /// <summary>

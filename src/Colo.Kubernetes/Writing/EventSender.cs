@@ -5,7 +5,6 @@ using k8s.Models;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Creates an Event, or increases the count of the existing one.</summary>
 internal sealed class EventSender(IKubernetes client, EventRecorderOptions options, TimeProvider time)
 {
     private const int MaxAttempts = 4;

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Computes the merge patch from one status to another.</summary>
 internal static class StatusPatch
 {
     public const string ObservedGeneration = "observedGeneration";

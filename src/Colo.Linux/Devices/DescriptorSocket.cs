@@ -6,10 +6,10 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>A message of a <see cref="DescriptorSocket"/>: open files, and the name of what they belong to.</summary>
+/// <summary>A message of a <see cref="DescriptorSocket"/>: open files and the name of their device.</summary>
 public sealed record NamedDescriptors(string Name, IReadOnlyList<SafeFileHandle> Descriptors) : IDisposable
 {
-    /// <summary>The last of several messages.</summary>
+    /// <summary>Marks the end of a sequence of messages.</summary>
     public static NamedDescriptors End { get; } = new("", []);
 
     public bool IsEnd => Name.Length == 0;

@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// A descriptor of /dev/fuse: requests of the kernel come from it, answers go to it. The file system lives until the last descriptor is
-/// closed, in whichever process that is.
+/// A descriptor of /dev/fuse, for reading the kernel's requests and writing the replies. The file system exists until the last descriptor
+/// in any process is closed.
 /// </summary>
 /// <param name="descriptor">Owned.</param>
 public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
@@ -43,7 +43,6 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
     /// <summary>Waits for a request and reads it.</summary>
     /// <param name="buffer">Large enough for every request: otherwise the kernel fails those that do not fit.</param>
     /// <returns>False: the file system has ended.</returns>
-    /// <exception cref="IOException"/>
     public bool Receive(Span<byte> buffer)
     {
         fixed (byte* start = buffer)
@@ -88,10 +87,10 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
         }
     }
 
-    /// <summary>Asks the kernel if a request from this channel is still without an answer.</summary>
+    /// <summary>True if the kernel still waits for the reply to this request.</summary>
     public bool IsWaiting(ulong unique)
     {
-        // "Ask me again whether to interrupt it": ENOENT if there is no such request.
+        // Probe with a reply to an interrupt request. The kernel returns ENOENT if the request does not exist.
         FuseOutHeader question = new() { Length = (uint)sizeof(FuseOutHeader), Error = -Errno.EAGAIN, Unique = unique | InterruptBit };
         IoVector vector = new() { Base = (byte*)&question, Length = (nuint)sizeof(FuseOutHeader) };
         return Libc.Writev(descriptor, &vector, 1) >= 0 || Marshal.GetLastPInvokeError() != Errno.ENOENT;

@@ -17,7 +17,6 @@ public static class FuseClientThread
     /// <param name="channels">All channels of the file system that the call uses.</param>
     /// <param name="call">It must close each descriptor that it opens. Other threads cannot use it, and do not see when it closes one of
     /// theirs.</param>
-    /// <exception cref="IOException"/>
     public static void Run(IEnumerable<FuseChannel> channels, Action call)
     {
         ExceptionDispatchInfo? failure = null;

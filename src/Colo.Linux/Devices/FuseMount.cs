@@ -34,7 +34,6 @@ public sealed unsafe class FuseMount : IDisposable
     }
 
     /// <summary>Waits until the file system answers.</summary>
-    /// <exception cref="IOException"/>
     public SafeFileHandle OpenFile(string name) => ToHandle(Libc.OpenAt(mount, name, Constants.O_RDWR | Constants.O_CLOEXEC, 0), name);
 
     public void Dispose() => mount.Dispose();

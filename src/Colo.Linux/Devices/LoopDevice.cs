@@ -36,7 +36,7 @@ public readonly record struct LoopDevice(int Number)
 
     private bool HasStrictLimit => File.Exists(WritebackSettings + "/strict_limit");
 
-    /// <summary>A device that is free now. Another process may be quicker to use it.</summary>
+    /// <summary>Another process may take the returned device first.</summary>
     /// <exception cref="IOException">The kernel has no loop devices, or this user may not use them.</exception>
     public static unsafe LoopDevice FindFree()
     {
@@ -79,7 +79,6 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>
     /// Detaches the file, or has the kernel do it when the last user closes the device. A device without a file stays as it is.
     /// </summary>
-    /// <exception cref="IOException"/>
     public unsafe void Detach()
     {
         // The device would keep the limit for its next user.

@@ -107,7 +107,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     }
 
     /// <summary>Blocks until data arrives. Returns 0 at the end of the stream.</summary>
-    /// <exception cref="IOException">The connection failed.</exception>
     public int Receive(Span<byte> destination) => tls is null ? ReceiveRaw(destination) : tls.Read(destination);
 
     public void ReceiveExactly(Span<byte> destination)
@@ -125,7 +124,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     }
 
     /// <summary>Returns the number of bytes sent, or -1 if the socket is full.</summary>
-    /// <exception cref="IOException">The connection has ended.</exception>
     public int TrySend(ReadOnlySpan<byte> source)
     {
         if (tls is null)

@@ -45,7 +45,6 @@ public sealed class NbdClientDevice : IBlockDevice
         remove => loop.StateChanged -= value;
     }
 
-    /// <summary>The result of the handshake.</summary>
     public NbdExportInfo Export { get; }
 
     /// <summary>The export's size, rounded down to the minimum block size.</summary>

@@ -2,7 +2,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>The export's properties and the negotiated protocol features.</summary>
 public sealed record NbdExportInfo
 {
     /// <summary>Not necessarily a multiple of <see cref="MinimumBlockBytes"/>.</summary>

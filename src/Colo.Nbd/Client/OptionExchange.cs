@@ -4,10 +4,8 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>Handles an intermediate reply to an option.</summary>
 internal delegate void OptionReplyHandler(NbdOptionReply reply, ReadOnlySpan<byte> data);
 
-/// <summary>Sends options and validates the headers of their replies.</summary>
 internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endpoint)
 {
     /// <summary>Maximum number of replies to one option. A list of exports needs the most.</summary>

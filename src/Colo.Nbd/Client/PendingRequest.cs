@@ -38,7 +38,6 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
     /// <summary>Position in call order.</summary>
     public long Sequence { get; set; }
 
-    /// <summary>Slot in the <see cref="RequestTable"/>.</summary>
     public int Index { get; set; }
 
     public uint Generation { get; set; }

@@ -32,8 +32,6 @@ internal sealed class ReplyReceiver(
     }
 
     /// <summary>Returns when the server closes the connection.</summary>
-    /// <exception cref="NbdClientException">the server broke the protocol.</exception>
-    /// <exception cref="IOException">the connection failed.</exception>
     public void Run(ClientTransport transport)
     {
         int received;

@@ -118,7 +118,6 @@ internal sealed class RequestPipeline : IBatchSink
         request.Answer(status);
     }
 
-    /// <summary>Starts sending after the handshake.</summary>
     public void Attach(ClientTransport newTransport, bool useExtendedHeaders)
     {
         lock (gate)
@@ -398,7 +397,6 @@ internal sealed class SendBatch(int coalesceBytes)
             Reserve(extended ? ExtendedHeaderBytes : CompactHeaderBytes), NbdCommand.Disconnect, NbdCommandFlags.None, 0, 0, 0, extended);
 
     /// <returns>False if the socket is full.</returns>
-    /// <exception cref="IOException">the connection has ended.</exception>
     public bool TrySend(ClientTransport transport, ref long sends)
     {
         while (sendingSegment < segmentCount)
@@ -430,7 +428,6 @@ internal sealed class SendBatch(int coalesceBytes)
         return transport.TryFlush();
     }
 
-    /// <summary>Empties the batch and releases the unsent payloads.</summary>
     public void Clear()
     {
         int from = sendingSegment;

@@ -6,7 +6,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>Encodes NBD_REP_SERVER and NBD_REP_INFO.</summary>
 internal static class InfoReplies
 {
     /// <summary>A client that did not ask for block sizes may assume that 512 works (proto.md, "Block size constraints").</summary>

@@ -5,7 +5,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>NBD_OPT_LIST_META_CONTEXT and NBD_OPT_SET_META_CONTEXT, and what the last SET has selected.</summary>
 internal sealed class MetaContextOptions(OptionChannel channel, ExportLookup exports)
 {
     public const uint BaseAllocationId = 1;

@@ -11,10 +11,7 @@ internal enum ReplyFormat
     Extended,
 }
 
-/// <summary>The result of a handshake.</summary>
 /// <param name="Stream">The transport, or TLS over it.</param>
-/// <param name="BaseAllocation">The client selected the meta context base:allocation.</param>
-/// <param name="Checkpoint">The client selected the meta context colo:checkpoint.</param>
 internal sealed record NegotiatedSession(
     Stream Stream, NbdExport Export, ReplyFormat Format, bool BaseAllocation = false, bool Checkpoint = false)
 {

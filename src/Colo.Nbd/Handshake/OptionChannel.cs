@@ -106,7 +106,6 @@ internal ref struct OptionPayload(ReadOnlySpan<byte> data)
 
     public ushort ReadUInt16() => BinaryPrimitives.ReadUInt16BigEndian(Take(2));
 
-    /// <summary>Reads a length-prefixed string.</summary>
     public string ReadString()
     {
         uint length = ReadUInt32();

@@ -49,7 +49,6 @@ internal sealed class ServerHandshake
     private NbdTlsMode TlsMode => tls?.Mode ?? NbdTlsMode.None;
 
     /// <summary>Returns null if the client sent NBD_OPT_ABORT.</summary>
-    /// <exception cref="HandshakeException">The client violated the protocol or was rejected.</exception>
     public NegotiatedSession? Run()
     {
         bool fixedNewstyle = Greet();

@@ -6,13 +6,11 @@ using Colo.Nbd.Server;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>The TLS handshake after NBD_OPT_STARTTLS.</summary>
 internal static class TlsUpgrade
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
     /// <param name="certificate">The verified client certificate, or null if none was required.</param>
-    /// <exception cref="HandshakeException">TLS failed, or the client is not trusted.</exception>
     public static SslStream Authenticate(Stream transport, NbdServerTls tls, out X509Certificate2? certificate)
     {
         X509Certificate2Collection? authorities = tls.ClientAuthorities?.Invoke();
@@ -50,7 +48,6 @@ internal static class TlsUpgrade
         DisableCertificateDownloads = true,
     };
 
-    /// <summary>Returns the reason for rejecting the certificate, or null.</summary>
     private static string? ValidateClient(
         X509Certificate? presented, X509Certificate2Collection authorities, X509Certificate2Collection? intermediates)
     {

@@ -7,14 +7,12 @@ namespace Colo.Nbd.Server;
 /// <remarks>A lookup must have no side effects, because one handshake makes several.</remarks>
 public interface INbdExportProvider
 {
-    /// <summary>Lists the exports that this peer may see.</summary>
     ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken);
 
     /// <summary>An empty name selects the default export.</summary>
     ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken);
 }
 
-/// <summary>An export, or an NBD_REP_ERR_* with a message for the client.</summary>
 public sealed class NbdExportAnswer
 {
     private NbdExportAnswer(NbdExport? export, NbdOptionReply refusal, string message)

@@ -101,7 +101,6 @@ public sealed class NbdExport
         return DisconnectAllAsync();
     }
 
-    /// <summary>Total number of connections so far.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
     internal bool IsClosed

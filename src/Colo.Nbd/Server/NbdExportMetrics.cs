@@ -15,7 +15,6 @@ public enum NbdOperation
     Checkpoint,
 }
 
-/// <summary>Totals for one kind of request.</summary>
 /// <param name="Requests">Includes failed requests.</param>
 /// <param name="Bytes">Counts only successful requests.</param>
 /// <param name="TotalTime">Time spent in the device.</param>

@@ -3,7 +3,6 @@ using System.Security.Cryptography.X509Certificates;
 namespace Colo.Nbd.Server;
 
 /// <param name="Address">For logs and status only. It does not identify the client.</param>
-/// <param name="Certificate">The verified client certificate, if any.</param>
 public sealed record NbdPeer(string Address, bool IsTls = false, X509Certificate2? Certificate = null)
 {
     public string? TlsSubject => Certificate?.Subject;

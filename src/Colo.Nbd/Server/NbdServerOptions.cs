@@ -75,10 +75,8 @@ public sealed record NbdServerOptions
 
 public enum NbdTlsMode
 {
-    /// <summary>STARTTLS is refused.</summary>
     None,
 
-    /// <summary>The client chooses.</summary>
     Allowed,
 
     /// <summary>Everything but STARTTLS and ABORT answers ERR_TLS_REQD until TLS is on.</summary>

@@ -24,7 +24,6 @@ public sealed class PeerLogLimit(TimeProvider time)
         public long Unlogged { get; set; }
     }
 
-    /// <summary>Counts an event and returns whether to log it.</summary>
     /// <param name="peer">The endpoint as text. The port is ignored.</param>
     /// <param name="unlogged">Number of suppressed lines since the last line about this address.</param>
     public bool MayLog(string peer, out long unlogged)

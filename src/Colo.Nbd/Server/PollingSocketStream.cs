@@ -233,7 +233,6 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 internal interface INonBlockingSend
 {
     /// <summary>Returns the number of bytes sent, which may be 0.</summary>
-    /// <exception cref="IOException">the connection is gone.</exception>
     int TrySend(ReadOnlySpan<byte> buffer);
 }
 

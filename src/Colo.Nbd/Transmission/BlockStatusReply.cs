@@ -5,7 +5,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>Encodes extents as one chunk for each selected meta context.</summary>
 internal static class BlockStatusReply
 {
     [ThreadStatic]

@@ -5,7 +5,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>Encodes simple, structured and extended replies (proto.md).</summary>
 internal static class ReplyEncoding
 {
     private const int SimpleHeaderBytes = 16;
@@ -16,7 +15,6 @@ internal static class ReplyEncoding
 
     public const int MaxReasonBytes = 64;
 
-    /// <summary>Maximum size of an acknowledgement or error reply.</summary>
     public const int MaxAckBytes = ExtendedHeaderBytes + ErrorBytes + MaxReasonBytes;
 
     /// <summary>The first bytes of every reply of a connection.</summary>

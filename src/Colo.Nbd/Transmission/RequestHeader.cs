@@ -36,7 +36,6 @@ internal readonly record struct RequestHeader(NbdCommandFlags Flags, NbdCommand 
         Command == NbdCommand.Write || (extended && (Flags & NbdCommandFlags.PayloadLength) != 0) ? Length : 0;
 }
 
-/// <summary>Checks range, alignment, permission and flags of a request (proto.md, "Request types" and "Error values").</summary>
 internal sealed class RequestValidator
 {
     private readonly ulong lengthBytes;

@@ -7,7 +7,6 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Transmission;
 
-// Executes one validated request: calls the device, then queues the reply.
 internal sealed partial class TransmissionSession
 {
     /// <summary>Replies are sent before the end of the batch at this size, while they are still in the CPU cache.</summary>
@@ -50,7 +49,6 @@ internal sealed partial class TransmissionSession
         buffer.Consume(wholeBytes);
     }
 
-    /// <summary>Converts an exception of the device to IoError.</summary>
     private ValueTask<BlockStatus> CallDevice(in RequestHeader request, Memory<byte> data)
     {
         RequestFlags flags = (request.Flags & NbdCommandFlags.Fua) != 0 ? RequestFlags.ForceUnitAccess : RequestFlags.None;

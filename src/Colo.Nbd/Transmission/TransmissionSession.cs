@@ -87,7 +87,6 @@ internal sealed partial class TransmissionSession
         replies.Drained = Signal;
     }
 
-    /// <summary>The protocol error that ended the session, if any.</summary>
     public string? Fault { get; private set; }
 
     /// <summary>Never empty after <see cref="PumpResult.NeedBytes"/>.</summary>
@@ -98,7 +97,6 @@ internal sealed partial class TransmissionSession
     /// <summary>True if a newer connection is in use and this client has not passed a probe since.</summary>
     public bool NeedsProbe => shared is not null && Volatile.Read(ref aliveSince) < Volatile.Read(ref probeRequiredBy);
 
-    /// <summary>Starts all requests that were received completely.</summary>
     public PumpResult Pump()
     {
         if (shared is null)

@@ -1,6 +1,5 @@
 namespace Colo.Nbd.Wire;
 
-/// <summary>Limits on the resources that a peer can use.</summary>
 public static class NbdLimits
 {
     /// <summary>proto.md: strings SHOULD NOT exceed 4096 bytes.</summary>

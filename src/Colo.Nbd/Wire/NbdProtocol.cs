@@ -17,7 +17,6 @@ public static class NbdMagic
     public const uint ExtendedReply = 0x6e8a278c;
 }
 
-/// <summary>NBD_OPT_*: what a client may ask for in the handshake.</summary>
 public enum NbdOption : uint
 {
     ExportName = 1,
@@ -51,7 +50,6 @@ public enum NbdOptionReply : uint
     ErrorExtendedHeadersRequired = 0x8000000A,
 }
 
-/// <summary>NBD_INFO_*: items of information in answer to INFO and GO.</summary>
 public enum NbdInfo : ushort
 {
     Export = 0,

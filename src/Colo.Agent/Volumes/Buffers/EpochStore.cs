@@ -34,7 +34,6 @@ public sealed class EpochStore : IBufferStore
 
     /// <param name="directory">Holds only this replica's buffers. Created on demand.</param>
     /// <param name="diskPath">The backing file of the hidden disk.</param>
-    /// <param name="lengthBytes">The size of the disk.</param>
     /// <param name="boot">
     /// A record is valid if its boot field starts with this: an <see cref="IReplicaFiles.CacheLife"/> or a boot ID. The default is the
     /// current boot.
@@ -58,7 +57,6 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Called with true if the buffers may grow from now on.</summary>
     public Action<bool>? InUse { get; init; }
 
-    /// <summary>True if the directory contains buffers.</summary>
     public static bool IsIn(string directory) => File.Exists(Path.Combine(directory, RecordName));
 
     public ValueTask<EpochRecord> ReadAsync() => new(Read());

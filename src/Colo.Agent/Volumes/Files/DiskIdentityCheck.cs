@@ -23,7 +23,6 @@ internal static class DiskIdentityCheck
     /// <summary>The kernel reports the boot time in whole seconds.</summary>
     private static readonly TimeSpan BootTolerance = TimeSpan.FromSeconds(1);
 
-    /// <exception cref="VolumeFaultException">The disk was replaced or modified.</exception>
     public static async Task RequireAsync(ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
     {
         FileIdentity found = FileIdentity.Of(paths.Disk);

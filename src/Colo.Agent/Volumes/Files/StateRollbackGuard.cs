@@ -12,7 +12,6 @@ internal sealed class StateRollbackGuard(string path)
     private readonly AtomicFile file = new(path, "seen");
 
     /// <summary>Returns 0 if there is no file.</summary>
-    /// <exception cref="StateFileException">The file is damaged.</exception>
     public long Read() =>
         file.Read() is { Bytes.Length: sizeof(long) } stored ? BinaryPrimitives.ReadInt64LittleEndian(stored.Bytes.Span) : 0;
 

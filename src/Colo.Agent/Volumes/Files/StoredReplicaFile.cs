@@ -6,7 +6,6 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Reads and writes replica.state, and updates its rollback guards.</summary>
 public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardPaths = null) : IReplicaStateFile
 {
     /// <summary>Enough for the longest allowed names and paths.</summary>
@@ -23,7 +22,6 @@ public sealed class StoredReplicaFile(string path, IReadOnlyList<string>? guardP
     Task IReplicaStateFile.WriteAsync(StoredReplica state) => FileThread.RunAsync(() => Write(state));
 
     /// <exception cref="VolumeFaultException">The file is damaged, an old copy, or of a newer version.</exception>
-    /// <returns>Null if there is no file.</returns>
     public StoredReplica? Read()
     {
         try

@@ -12,10 +12,8 @@ public sealed class GuestExports(PeerNames peers) : INbdExportProvider
 
     private sealed record Entry(NbdExport Export, string Volume);
 
-    /// <summary>The name of a volume in a guest's certificate.</summary>
     public static string VolumeOf(ReplicaSpec spec) => $"{spec.Name}.{spec.Namespace}";
 
-    /// <exception cref="ArgumentException">An export with this name exists.</exception>
     public void Add(NbdExport export, string volume)
     {
         if (!entries.TryAdd(export.Name, new(export, volume)))

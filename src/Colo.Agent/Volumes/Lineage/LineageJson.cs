@@ -25,7 +25,6 @@ internal static class LineageJson
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value),
         LineageJsonContext.Default.StoredAnnouncement);
 
-    /// <exception cref="JsonException">The JSON is not a valid announcement.</exception>
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
     {
         StoredAnnouncement message = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredAnnouncement)

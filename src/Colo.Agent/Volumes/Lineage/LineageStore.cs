@@ -36,8 +36,6 @@ public sealed class LineageStore : IReplicaLineageFiles
     public static IEnumerable<string> FilesIn(string directory) =>
         new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(File.Exists);
 
-    /// <exception cref="StateFileException">A file is damaged or unreadable.</exception>
-    /// <exception cref="IOException">A file cannot be created or opened.</exception>
     public static async Task<LineageStore> OpenAsync(string directory, long diskBytes, RawFileOptions? mapOptions = null)
     {
         string path = Path.Combine(directory, MapName);

@@ -4,10 +4,8 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>A secondary as NBD exports.</summary>
 /// <param name="Target">Receives the primary's writes. Its name is uid@term.</param>
 /// <param name="Plain">The same disk under the plain name, if there is one.</param>
-/// <param name="Lineage">See <see cref="LineageExport"/>.</param>
 public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExport? Lineage) : ISecondaryExports
 {
     public string Name => Target.Name;
