@@ -170,7 +170,7 @@ public sealed class AtomicFile
             ? new AtomicFileContent(sequence, file.AsMemory(HeaderBytes), written)
             : throw new StateFileException(
                 StateFileError.RolledBack, Path,
-                $"has sequence {sequence} instead of at least {minimumSequence}: an old copy was put back");
+                $"has sequence {sequence} instead of at least {minimumSequence}: an old copy was restored");
     }
 
     private AtomicFileContent? ReadOlder(byte[] file, long minimumSequence)

@@ -87,7 +87,7 @@ public static class AgentListeners
                 {
                     string? distrust = peer is X509Certificate2 shown
                         ? set.Distrust(shown, chain?.ChainPolicy.ExtraStore) is { } fault ? $"{shown.Subject} is {fault}" : null
-                        : "it shows no certificate";
+                        : "it presents no certificate";
                     if (distrust is not null)
                     {
                         peers.Refused(PeerNames.Grpc, address, distrust);

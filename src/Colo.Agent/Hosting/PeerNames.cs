@@ -18,7 +18,7 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
     public const string Outgoing = "to-secondary";
     public const string Guest = "guest";
 
-    private const string NoCertificate = "it shows no certificate";
+    private const string NoCertificate = "it presents no certificate";
 
     /// <summary>Truncates logged text, because a peer chooses the names in its certificate.</summary>
     private const int MaxReasonLength = 500;

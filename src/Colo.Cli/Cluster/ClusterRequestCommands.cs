@@ -35,7 +35,7 @@ internal static class ClusterRequestCommands
     public static Command FailOver()
     {
         Option<RecoveryPoint?> point = CommonOptions.RecoveryPoint();
-        Option<bool> force = new("--force") { Description = "Promote the newest complete copy that answers, although it misses writes; needs --accept-data-loss" };
+        Option<bool> force = new("--force") { Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss" };
         Option<string?> accept = new("--accept-data-loss")
         {
             Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",
@@ -50,7 +50,7 @@ internal static class ClusterRequestCommands
             if (result.GetValue(force) != (result.GetValue(accept) is not null))
             {
                 result.AddError(
-                    "--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
+                    "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
             }
         });
         command.SetAction(
@@ -69,7 +69,7 @@ internal static class ClusterRequestCommands
     public static Command Verify()
     {
         Command command = new(
-            "verify", "Compare both copies while the guest writes, and repair what differs from the primary; exit code 5 if something differed") { Volume, Wait };
+            "verify", "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed") { Volume, Wait };
         command.SetAction((parsed, token) => AskAsync(parsed, _ => VolumeRequest.Verify(), token, (client, volume, request) =>
             VerifyWatch.UntilEndedAsync(client, volume, request.Value, parsed.GetValue(ClusterOptions.Timeout)?.Value, token)));
         return command.OnCluster();

@@ -84,7 +84,7 @@ internal sealed class OperatorLease
         V1Lease? held = now.FirstOrDefault(Held);
         if (held is null)
         {
-            return (false, $"no operator runs: nobody holds the Lease {Full(now[0])}");
+            return (false, $"no operator runs: the Lease {Full(now[0])} has no holder");
         }
 
         string since = between.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);

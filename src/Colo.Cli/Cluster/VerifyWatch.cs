@@ -36,7 +36,7 @@ internal static class VerifyWatch
             if (latest?.Id != id && waited > AppearsWithin)
             {
                 throw new CommandException(
-                    ExitCode.Failed, $"verify of {name}: it began, and the status does not show it; see `{CalledAs.Command} events`");
+                    ExitCode.Failed, $"verify of {name}: it started, but the status does not show it; see `{CalledAs.Command} events`");
             }
 
             if (waited > limit)

@@ -12,7 +12,7 @@ internal static class RequestCommands
     public static Command Checkpoint()
     {
         Argument<string?> volume = CommonOptions.Volume();
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("checkpoint", "Take a checkpoint now") { volume, timeout };
         command.SetAction((parsed, token) =>
             AskAsync(parsed.Layout(), new ControlRequest("checkpoint", parsed.GetValue(volume)), parsed.GetValue(timeout), token));
@@ -23,7 +23,7 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("switchover", "Swap primary and secondary without losing a write") { volume, to, timeout };
         command.SetAction((parsed, token) => AskAsync(
             parsed.Layout(), new ControlRequest("switchover", parsed.GetValue(volume)) { To = parsed.GetValue(to) },
@@ -35,13 +35,13 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<RecoveryPoint?> point = CommonOptions.RecoveryPoint();
-        Option<bool> force = new("--force") { Description = "Promote the newest complete copy that answers, although it misses writes; needs --accept-data-loss" };
+        Option<bool> force = new("--force") { Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss" };
         Option<string?> accept = new("--accept-data-loss")
         {
             Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",
             HelpName = "UID",
         };
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for it", 60);
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
             volume, point, force, accept, timeout,
@@ -51,7 +51,7 @@ internal static class RequestCommands
             if (result.GetValue(force) != (result.GetValue(accept) is not null))
             {
                 result.AddError(
-                    "--force and --accept-data-loss UID belong together: they give up acknowledged writes of the volume with that UID");
+                    "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
             }
         });
         command.SetAction((parsed, token) =>
@@ -66,9 +66,9 @@ internal static class RequestCommands
     public static Command Verify()
     {
         Argument<string?> volume = CommonOptions.Volume();
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for its end", TimeSpan.FromDays(1).TotalSeconds);
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", TimeSpan.FromDays(1).TotalSeconds);
         Command command = new("verify",
-            "Compare both copies while the guest writes, and repair what differs from the primary; exit code 5 if something differed")
+            "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed")
         {
             volume, timeout,
         };

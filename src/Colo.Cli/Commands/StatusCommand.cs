@@ -16,7 +16,7 @@ internal enum OutputFormat
 internal static class StatusCommand
 {
     private const string LoopNotRunning =
-        "the control loop does not run: nothing is failed over or resynced by itself (`coloctl local up` starts it)";
+        "the control loop does not run: there is no automatic failover or resync (`coloctl local up` starts it)";
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 

@@ -58,7 +58,7 @@ internal sealed class LiveScreen : IDisposable
 
         if (shown < lines.Length)
         {
-            frame.Append(shown == 0 ? "" : "\r\n").Append($"... {lines.Length - shown} more lines: the window is too low")
+            frame.Append(shown == 0 ? "" : "\r\n").Append($"... {lines.Length - shown} more lines: the window is too short")
                 .Append(ClearRestOfLine);
         }
 

@@ -31,7 +31,7 @@ public sealed class CertificateSet
         authorities.ImportFromPem(authorityPem);
         return authorities.Count > 0
             ? new(X509Certificate2.CreateFromPem(certificatePem, keyPem), [.. chain.Skip(1)], authorities)
-            : throw new CryptographicException("the authority's file holds no certificate");
+            : throw new CryptographicException("the CA file contains no certificate");
     }
 
     /// <summary>

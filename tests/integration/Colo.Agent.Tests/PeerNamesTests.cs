@@ -13,9 +13,9 @@ public sealed class PeerNamesTests
     public void A_peer_without_a_certificate_is_refused_wherever_certificates_are_configured()
     {
         PeerNames peers = PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" } });
-        peers.RefusalOfOperator(certificate: null, isTcp: true, Nameless.Address).ShouldBe("it shows no certificate");
-        peers.RefusalOfAgent(Nameless).ShouldBe("it shows no certificate");
-        peers.RefusalOfGuest(Nameless, "disk.default").ShouldBe("it shows no certificate");
+        peers.RefusalOfOperator(certificate: null, isTcp: true, Nameless.Address).ShouldBe("it presents no certificate");
+        peers.RefusalOfAgent(Nameless).ShouldBe("it presents no certificate");
+        peers.RefusalOfGuest(Nameless, "disk.default").ShouldBe("it presents no certificate");
         peers.MayOpen(Nameless, "disk.default").ShouldBeFalse();
     }
 

@@ -78,7 +78,7 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         (await agent.TerminateAsync()).ShouldBe(0);
         await File.WriteAllBytesAsync(State, old);
         await agent.StartAsync();
-        await ExpectFaultAsync("an old copy was put back");
+        await ExpectFaultAsync("an old copy was restored");
     }
 
     [Fact]

@@ -10,7 +10,7 @@ public sealed class LiveScreenTests
 
     [Fact]
     public void What_does_not_fit_is_counted_on_the_last_line() =>
-        LiveScreen.Frame("1\n2\n3\n4\n", height: 3).ShouldBe("\e[H1\e[K\r\n2\e[K\r\n... 2 more lines: the window is too low\e[K\e[J");
+        LiveScreen.Frame("1\n2\n3\n4\n", height: 3).ShouldBe("\e[H1\e[K\r\n2\e[K\r\n... 2 more lines: the window is too short\e[K\e[J");
 
     [Fact]
     public void What_fits_exactly_is_shown_whole() => LiveScreen.Frame("1\n2\n3", height: 3).ShouldEndWith("3\e[K\e[J");

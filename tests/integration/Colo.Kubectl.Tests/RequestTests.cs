@@ -97,7 +97,7 @@ public sealed class RequestTests(ColoCluster cluster)
         JsonNode untouched = await cluster.AnnotationsAsync(coloctl.Namespace, "db");
 
         halfForced.ExitCode.ShouldBe(2);
-        halfForced.Error.ShouldContain("--force and --accept-data-loss UID belong together");
+        halfForced.Error.ShouldContain("--force and --accept-data-loss UID must be used together");
         wrong.ExitCode.ShouldBe(1);
         wrong.Error.ShouldContain("is not the UID of");
         wrong.Error.ShouldNotContain(uid);

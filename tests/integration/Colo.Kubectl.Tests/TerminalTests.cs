@@ -65,7 +65,7 @@ public sealed class TerminalTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
         await using RunningTool terminal = Pty.Start(coloctl.CommandLine("status db --watch"), rows: 10);
 
-        await Eventually.TrueAsync(() => terminal.Output.Contains("more lines: the window is too low", StringComparison.Ordinal), "the frame is cut");
+        await Eventually.TrueAsync(() => terminal.Output.Contains("more lines: the window is too short", StringComparison.Ordinal), "the frame is cut");
 
         await Eventually.TrueAsync(() => terminal.Output.Contains("\e[J", StringComparison.Ordinal), "the frame has ended");
         string frame = terminal.Output[terminal.Output.IndexOf("\e[H", StringComparison.Ordinal)..];

@@ -169,7 +169,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         long version = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(8));
         if (version != CurrentVersion)
         {
-            throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}; {CurrentVersion} is known");
+            throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}; only {CurrentVersion} is supported");
         }
 
         long of = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
