@@ -35,7 +35,9 @@ public sealed record ReplicaSettings
     /// <summary>The text that the operator sent.</summary>
     public string Json { get; private init; } = "";
 
-    /// <summary>Identifies <see cref="Json"/>. The agent reports it, so that the operator knows whether to send the settings again.</summary>
+    /// <summary>
+    /// Identifies <see cref="Json"/>. The agent reports it, so that the operator knows whether to send the settings again.
+    /// </summary>
     public string Hash { get; private init; } = "";
 
     private static IEnumerable<SpecField> Sections =>
@@ -58,7 +60,8 @@ public sealed record ReplicaSettings
     internal static ReplicaSettings Read(string json, List<string> errors)
     {
         using JsonDocument document = JsonDocument.Parse(json, new() { MaxDepth = MaxJsonDepth });
-        ReplicaSettings settings = new() { Json = json, Hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(json)), 0, 8) };
+        ReplicaSettings settings =
+            new() { Json = json, Hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(json)), 0, 8) };
         try
         {
             Fill(settings, Sections, document.RootElement, errors);
@@ -135,7 +138,9 @@ public sealed record ReplicaSettings
     }
 }
 
-/// <summary>Stores settings as they were received. A replica must open even if another version stored a value that this one rejects.</summary>
+/// <summary>
+/// Stores settings as they were received. A replica must open even if another version stored a value that this one rejects.
+/// </summary>
 public sealed class StoredSettingsConverter : JsonConverter<ReplicaSettings>
 {
     public override ReplicaSettings Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>

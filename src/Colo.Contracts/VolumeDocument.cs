@@ -51,7 +51,8 @@ public static class VolumeDocument
         {
             // A string that reads as another type must keep its quotes.
             string text = value.GetValue<string>();
-            if (text is "" or "true" or "false" or "True" or "False" or "null" or "~" || text[0] is (>= '0' and <= '9') or '-' or '.' or '+')
+            if (text is "" or "true" or "false" or "True" or "False" or "null" or "~"
+                || text[0] is (>= '0' and <= '9') or '-' or '.' or '+')
             {
                 scalar.Style = YamlDotNet.Core.ScalarStyle.DoubleQuoted;
             }

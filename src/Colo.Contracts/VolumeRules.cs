@@ -4,7 +4,9 @@ namespace Colo.Contracts;
 
 /// <summary>A rule for a spec, in C# and in CEL.</summary>
 /// <param name="Path">The field that the error names, such as <c>failover.heartbeatTimeout</c>.</param>
-/// <param name="Cel">The rule for the CRD, in which <c>self</c> is the spec with its defaults. Null if the schema enforces the rule.</param>
+/// <param name="Cel">
+/// The rule for the CRD, in which <c>self</c> is the spec with its defaults. Null if the schema enforces the rule.
+/// </param>
 public sealed record VolumeRule(string Path, string? Cel, string Message, Func<ReplicatedVolumeSpec, bool> Holds)
 {
     /// <summary>An existing volume keeps working although it breaks this rule.</summary>

@@ -60,7 +60,10 @@ internal static class ClusterStatusCommand
         }
         else if (volumes.Count == 0)
         {
-            Console.Error.WriteLine(query.AllNamespaces ? "no volumes" : $"no volumes in namespace '{query.Client.Cluster.Namespace}' (-A shows all namespaces)");
+            Console.Error.WriteLine(
+                query.AllNamespaces
+                    ? "no volumes"
+                    : $"no volumes in namespace '{query.Client.Cluster.Namespace}' (-A shows all namespaces)");
         }
         else
         {

@@ -104,7 +104,9 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
 
         RequestStatus? last = volume.Status.LastRequest;
         bool ofThis = last is not null && last.Verb == request.Verb && last != lastBefore;
-        return !ofThis ? RequestProgress.Taken : last!.Outcome == RequestOutcome.Accepted ? RequestProgress.Pending : RequestProgress.Answered;
+        return !ofThis
+            ? RequestProgress.Taken
+            : last!.Outcome == RequestOutcome.Accepted ? RequestProgress.Pending : RequestProgress.Answered;
     }
 
     private RequestStatus? Evaluate(ClusterVolume? seen)

@@ -47,7 +47,12 @@ internal sealed class VolumeClient
     public Informer<JsonObject> Follow(string? @namespace, string? name) => new(
         Cluster.Client,
         Type,
-        new InformerOptions { Namespace = @namespace, FieldSelector = name is null ? null : $"metadata.name={name}", MaxBackoff = TimeSpan.FromSeconds(2) },
+        new InformerOptions
+        {
+            Namespace = @namespace,
+            FieldSelector = name is null ? null : $"metadata.name={name}",
+            MaxBackoff = TimeSpan.FromSeconds(2),
+        },
         TimeProvider.System,
         NullLogger.Instance);
 

@@ -21,7 +21,8 @@ internal static class VolumeLookup
                 0 => throw new CommandException(
                     ExitCode.Usage, $"no volume '{name}' in any namespace; {TheseExist(all, v => $"{v.Namespace}/{v.Name}")}"),
                 _ => throw new CommandException(ExitCode.Usage,
-                    $"there are volumes named '{name}' in the namespaces {string.Join(", ", same.Select(v => v.Namespace))}: choose one with -n"),
+                    $"there are volumes named '{name}' in the namespaces {string.Join(", ", same.Select(v => v.Namespace))}: "
+                    + "choose one with -n"),
             };
         }
 

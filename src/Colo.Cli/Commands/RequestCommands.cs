@@ -35,7 +35,10 @@ internal static class RequestCommands
     {
         Argument<string?> volume = CommonOptions.Volume();
         Option<RecoveryPoint?> point = CommonOptions.RecoveryPoint();
-        Option<bool> force = new("--force") { Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss" };
+        Option<bool> force = new("--force")
+        {
+            Description = "Promote the newest complete copy that is reachable, even if it lacks writes. Needs --accept-data-loss",
+        };
         Option<string?> accept = new("--accept-data-loss")
         {
             Description = "UID of the volume (see status). You accept that writes which only the lost copy has are gone",

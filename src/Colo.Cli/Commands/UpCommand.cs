@@ -65,7 +65,8 @@ internal static class UpCommand
             string reasons = string.Concat((last?.Volumes ?? []).Where(v => v.Volume.Status!.Phase != VolumePhase.Protected)
                 .Select(v => $"{v.Volume.Metadata.Name} is {v.Volume.Status!.Phase}: {v.Volume.Status.Message}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
-                $"{reasons}not every volume is Protected after {new Duration(timeout)}; it continues in the background: coloctl local status --dir {layout.Root}");
+                $"{reasons}not every volume is Protected after {new Duration(timeout)}; it continues in the background: "
+                + $"coloctl local status --dir {layout.Root}");
         }
 
         Announce(ready);

@@ -62,7 +62,8 @@ public sealed class AgentProcess
             if (Stopwatch.GetElapsedTime(start) > StartTimeout)
             {
                 throw new CommandException(ExitCode.Failed,
-                    $"the agent of {Node} did not answer within {StartTimeout.TotalSeconds:0} s:{Environment.NewLine}{process.LogTail(15)}");
+                    $"the agent of {Node} did not answer within {StartTimeout.TotalSeconds:0} s:"
+                    + $"{Environment.NewLine}{process.LogTail(15)}");
             }
 
             await Task.Delay(Poll, token);

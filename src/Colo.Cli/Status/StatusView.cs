@@ -79,7 +79,9 @@ public static class StatusView
         {
             grid.AddRow(
                 SafeText.Of("Last request:"),
-                SafeText.Of($"{request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message} ({Age.Ago(now - request.Time)})", OutcomeStyle(request.Outcome)));
+                SafeText.Of(
+                    $"{request.Verb} {request.Outcome.ToString().ToLowerInvariant()}: {request.Message} ({Age.Ago(now - request.Time)})",
+                    OutcomeStyle(request.Outcome)));
         }
 
         if (volume.Metadata.DeletionTimestamp is { } deletion)
@@ -117,7 +119,11 @@ public static class StatusView
     private static Grid Checkpoint(ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status, DateTimeOffset now)
     {
         Grid grid = Pairs();
-        Pair(grid, "Interval", spec.EffectiveCheckpointInterval is not { } interval ? "no checkpoints" : interval == TimeSpan.Zero ? "only on request" : new Duration(interval).ToString());
+        Pair(
+            grid, "Interval",
+            spec.EffectiveCheckpointInterval is not { } interval
+                ? "no checkpoints"
+                : interval == TimeSpan.Zero ? "only on request" : new Duration(interval).ToString());
         if (status.Checkpoint is { } checkpoint)
         {
             Pair(grid, "Completed", checkpoint.Sequence.ToString(CultureInfo.InvariantCulture) + " under this term");

@@ -15,7 +15,8 @@ internal static class VerifyOutcome
             VerifyState.Running => string.Create(
                 CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
             VerifyState.Completed => different.Length > 0 ? different : "both copies are equal",
-            _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: {verify.Message}{(different.Length > 0 ? "; " : "")}{different}",
+            _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: "
+                + $"{verify.Message}{(different.Length > 0 ? "; " : "")}{different}",
         };
     }
 

@@ -37,7 +37,8 @@ public static class CertificateNames
             return $"{IsFor(shown)}, but must be for {string.Join(" or ", names)}";
         }
 
-        return certificate.Extensions.OfType<X509EnhancedKeyUsageExtension>().Any(e => e.EnhancedKeyUsages[ClientAuthentication] is not null)
+        return certificate.Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .Any(e => e.EnhancedKeyUsages[ClientAuthentication] is not null)
             ? null
             : "its certificate is not for client authentication (extended key usage)";
     }

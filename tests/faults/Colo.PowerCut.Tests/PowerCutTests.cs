@@ -102,7 +102,9 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         Directory.Delete(root, recursive: true);
         resyncs.ShouldContainKey("Bitmap", "not everything is copied each time");
         plan.Covered.ShouldBe(IsEveryFlushPointAsked ? plan.FlushPoints : plan.Covered);
-        output.WriteLine($"outage, seed {seed}: {run.Log.Calls.Count} calls, {plan.FlushPoints} flush points, {plan.Covered} of them cut; {made} cuts in "
+        output.WriteLine(
+            $"outage, seed {seed}: {run.Log.Calls.Count} calls, {plan.FlushPoints} flush points, {plan.Covered} of them cut; "
+            + $"{made} cuts in "
             + $"{Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s; resyncs: {Counts(resyncs)}");
     }
 

@@ -149,12 +149,14 @@ public static class Guest
     /// <summary>Works on a disk that an agent has locked. No write may be in flight.</summary>
     public static async Task ExpectDiskAsync(string path, byte pattern, string offset, string length)
     {
-        ToolResult read = await Tool.RunAsync("qemu-io", "-r", "--image-opts", "-c", $"read -P {pattern} {offset} {length}", Unlocked(path));
+        ToolResult read = await Tool.RunAsync(
+            "qemu-io", "-r", "--image-opts", "-c", $"read -P {pattern} {offset} {length}", Unlocked(path));
         read.EnsureSuccess().ShouldNotContain("verification failed");
     }
 
     public static async Task ExpectEqualAsync(string left, string right) =>
-        (await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked(left), Unlocked(right))).EnsureSuccess().ShouldContain("identical");
+        (await Tool.RunAsync("qemu-img", "compare", "--image-opts", Unlocked(left), Unlocked(right))).EnsureSuccess()
+            .ShouldContain("identical");
 
     private static string Unlocked(string path) => $"driver=raw,file.driver=file,file.locking=off,file.filename={path}";
 }

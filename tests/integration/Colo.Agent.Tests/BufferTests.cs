@@ -28,7 +28,8 @@ public sealed class BufferTests
         (await pair.B.StatusAsync(uid)).BufferedBytes.ShouldBeLessThan(LargestEmptyBuffer);
 
         long term = pair.RecordTakeover(uid);
-        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
+        await pair.B.Client.StopAsync(
+            new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x22, "0", "4M");
     }
 
@@ -56,7 +57,8 @@ public sealed class BufferTests
         copy.HoldsOlder.ShouldBeFalse();
         copy.State.ShouldBe(ReplicaState.Running);
         term = pair.RecordTakeover(uid);
-        await pair.A.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
+        await pair.A.Client.StopAsync(
+            new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "4M");
     }
 

@@ -130,7 +130,8 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     [Fact]
     public async Task An_unknown_volume_is_not_found_and_deleting_it_is_a_success()
     {
-        (await RefusedAsync(A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref("nobody", 1) }))).StatusCode.ShouldBe(StatusCode.NotFound);
+        (await RefusedAsync(A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref("nobody", 1) }))).StatusCode
+            .ShouldBe(StatusCode.NotFound);
         await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref("nobody", 1) });
     }
 
@@ -217,14 +218,16 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task A_disk_that_serves_a_guest_is_deleted_only_with_its_volume()
     {
         string uid = await Pair.CreateAsync("serves");
-        await using RunningTool guest = RunningTool.Start("qemu-io", ["-f", "raw", "-c", "write -P 7 0 64k", "-c", "sleep 600000", A.GuestUri(uid)]);
+        await using RunningTool guest = RunningTool.Start(
+            "qemu-io", ["-f", "raw", "-c", "write -P 7 0 64k", "-c", "sleep 600000", A.GuestUri(uid)]);
         await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).Io.Write.Requests > 0, "the guest is connected");
 
         // The requests of an older control plane, and of the current one for a replica that the record does not name.
         Status older = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) }));
         Status leftover = await RefusedAsync(A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = 100 }));
 
-        older.ShouldSatisfyAllConditions(s => s.StatusCode.ShouldBe(StatusCode.FailedPrecondition), s => s.Detail.ShouldContain("serves a guest"));
+        older.ShouldSatisfyAllConditions(
+            s => s.StatusCode.ShouldBe(StatusCode.FailedPrecondition), s => s.Detail.ShouldContain("serves a guest"));
         leftover.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
         File.Exists(A.DiskPath(uid)).ShouldBeTrue();
         await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });

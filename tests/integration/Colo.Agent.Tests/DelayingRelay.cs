@@ -25,7 +25,9 @@ internal sealed class DelayingRelay : IAsyncDisposable
 
     public string Address => listener.LocalEndpoint.ToString()!;
 
-    /// <summary>The present connections deliver nothing more to the server until <see cref="DeliverLateAsync"/>. New ones are not affected.</summary>
+    /// <summary>
+    /// The present connections deliver nothing more to the server until <see cref="DeliverLateAsync"/>. New ones are not affected.
+    /// </summary>
     public void HoldBack()
     {
         foreach (Connection connection in connections)

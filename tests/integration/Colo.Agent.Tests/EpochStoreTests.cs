@@ -107,7 +107,8 @@ public sealed class EpochStoreTests : IDisposable
             File.Delete(path);
         }
 
-        FileNotFoundException refusal = await Should.ThrowAsync<FileNotFoundException>(async () => await store.CommitAsync(new(7, EpochPhase.Replicating)));
+        FileNotFoundException refusal = await Should.ThrowAsync<FileNotFoundException>(
+            async () => await store.CommitAsync(new(7, EpochPhase.Replicating)));
         refusal.Message.ShouldContain(path);
         store.Read().Epoch.ShouldBe(6);
     }

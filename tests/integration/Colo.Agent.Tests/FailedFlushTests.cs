@@ -26,7 +26,8 @@ public class FailedFlushTests
 
         await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary));
         await Eventually.TrueAsync(
-            async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Running, Connected: true, Suspended: false }, "a has joined b again");
+            async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Running, Connected: true, Suspended: false },
+            "a has joined b again");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "1M", "1M");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
@@ -68,7 +69,8 @@ public class FailedFlushTests
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
         refused.Status.Detail.ShouldContain("fsync failed");
         await Eventually.TrueAsync(
-            async () => (await pair.B.Client.StatusAsync(new StatusRequest())).Node.Pools.Single() is { Healthy: false } pool && pool.Message.Contains("fsync failed"),
+            async () => (await pair.B.Client.StatusAsync(new StatusRequest())).Node.Pools.Single() is { Healthy: false } pool
+                && pool.Message.Contains("fsync failed"),
             "b reports its pool as failing");
     }
 

@@ -61,7 +61,8 @@ public sealed class FailingFilesTests : IDisposable
         refused.Status.Detail.ShouldContain(agent.DiskPath("v"));
         refused.Status.Detail.ShouldContain(reason);
 
-        static CheckPromotionRequest Candidate(string uid) => new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
+        static CheckPromotionRequest Candidate(string uid) =>
+            new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
     }
 
     /// <summary>Ends the tracer, and with it the faults; the agent goes on.</summary>
@@ -71,7 +72,8 @@ public sealed class FailingFilesTests : IDisposable
         await Eventually.TrueAsync(() => Tracer() == "0", "strace has let go");
 
         string Tracer() =>
-            File.ReadLines($"/proc/{agent.Pid}/status").First(l => l.StartsWith("TracerPid:", StringComparison.Ordinal)).Split('\t')[1].Trim();
+            File.ReadLines($"/proc/{agent.Pid}/status").First(l => l.StartsWith("TracerPid:", StringComparison.Ordinal)).Split('\t')[1]
+                .Trim();
     }
 
     private static async Task StartCallAsync(AgentUnderTest agent, string uid) =>
@@ -82,7 +84,8 @@ public sealed class FailingFilesTests : IDisposable
         VolumeRecordFile record = new(directory.File("arbiter"), uid);
         if (record.Read() is null)
         {
-            record.TryCreate(role == Role.Primary ? new(uid, 1, "a", "", SecondaryState.None) : new(uid, 1, "b", "a", SecondaryState.Syncing))
+            record.TryCreate(
+                role == Role.Primary ? new(uid, 1, "a", "", SecondaryState.None) : new(uid, 1, "b", "a", SecondaryState.Syncing))
                 .Done.ShouldBeTrue();
         }
 
@@ -97,7 +100,10 @@ public sealed class FailingFilesTests : IDisposable
         // -D: the agent is this process, and strace a child of it, so that signals go where they should; -I1: SIGTERM ends strace.
         string calls = fault[..fault.IndexOf(':', StringComparison.Ordinal)];
         return AgentUnderTest.StartUnderAsync(
-            ["strace", "-I1", "-D", "-f", "-qq", "-o", "/dev/null", "-P", Path.Combine(directory.Path, "a", path), "-e", $"trace={calls}", "-e", $"inject={fault}"],
+            [
+                "strace", "-I1", "-D", "-f", "-qq", "-o", "/dev/null", "-P", Path.Combine(directory.Path, "a", path),
+                "-e", $"trace={calls}", "-e", $"inject={fault}",
+            ],
             "a", directory.Path, directory.File("arbiter"), extra);
     }
 }

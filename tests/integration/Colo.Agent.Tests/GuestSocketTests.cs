@@ -17,7 +17,8 @@ public sealed class GuestSocketTests : IDisposable
     [Fact]
     public async Task The_sockets_group_may_open_the_disk_and_no_other_user()
     {
-        await using AgentUnderTest a = await AgentUnderTest.StartAsync("a", root, Path.Combine(root, "arb"), "--guest-socket-group", $"{Qemu}");
+        await using AgentUnderTest a = await AgentUnderTest.StartAsync(
+            "a", root, Path.Combine(root, "arb"), "--guest-socket-group", $"{Qemu}");
         await PrepareAsync(a);
         (await OpenAsAsync(Qemu, a)).EnsureSuccess().ShouldContain("file format: raw");
         ToolResult stranger = await OpenAsAsync(Stranger, a);
@@ -33,7 +34,8 @@ public sealed class GuestSocketTests : IDisposable
         await PrepareAsync(a);
         (await OpenAsAsync(Qemu, a)).Error.ShouldContain("Permission denied");
 
-        await using AgentUnderTest b = await AgentUnderTest.StartAsync("b", root, Path.Combine(root, "arb-b"), "--guest-socket-mode", "0666");
+        await using AgentUnderTest b = await AgentUnderTest.StartAsync(
+            "b", root, Path.Combine(root, "arb-b"), "--guest-socket-mode", "0666");
         await PrepareAsync(b);
         (await OpenAsAsync(Stranger, b)).EnsureSuccess();
     }

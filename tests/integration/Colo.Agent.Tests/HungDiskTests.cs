@@ -17,7 +17,9 @@ public class HungDiskTests
         try
         {
             Task<ToolResult> hanging = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 18 0 4k");
-            await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("does not answer", StringComparison.Ordinal), "the status reports that the disk hangs");
+            await Eventually.TrueAsync(
+                async () => (await pair.A.StatusAsync(uid)).Fault.Contains("does not answer", StringComparison.Ordinal),
+                "the status reports that the disk hangs");
             Task detached = pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) }).ResponseAsync;
             await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "a has no secondary any more");
             pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);

@@ -28,7 +28,8 @@ public sealed class IdentityTests : IDisposable
         await ReplicateAsync(a, b);
         await Guest.WriteAsync(a.GuestUri("v"), 0x31, "0", "64k");
 
-        NbdClientException refused = await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(b.ReplicationAddress, "v@1", NodeC, NodeB));
+        NbdClientException refused = await Should.ThrowAsync<NbdClientException>(
+            () => ConnectAsync(b.ReplicationAddress, "v@1", NodeC, NodeB));
         refused.Message.ShouldContain("its certificate is for c.colo-agent, but must be for colo-agent or a.colo-agent");
         await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(b.ReplicationAddress, "v@1", NodeB, NodeB));
         await (await ConnectAsync(b.ReplicationAddress, "v@1", NodeA, NodeB)).DisposeAsync();
@@ -66,7 +67,8 @@ public sealed class IdentityTests : IDisposable
 
         await (await ConnectAsync(listen, "v", "v.test.colo-guest", NodeA)).DisposeAsync();
         await (await ConnectAsync(listen, "w", TestAuthority.GuestName, NodeA)).DisposeAsync();
-        foreach (string other in new[] { "w.test.colo-guest", "v.prod.colo-guest", NodeA, TestAuthority.AgentName, TestAuthority.OperatorName })
+        foreach (string other in
+            new[] { "w.test.colo-guest", "v.prod.colo-guest", NodeA, TestAuthority.AgentName, TestAuthority.OperatorName })
         {
             NbdClientException refused = await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(listen, "v", other, NodeA));
             refused.Message.ShouldContain($"its certificate is for {other}, but must be for colo-guest or v.test.colo-guest");
@@ -90,7 +92,8 @@ public sealed class IdentityTests : IDisposable
 
         string listen = $"127.0.0.1:{LoopbackPort.FindFree()}";
         await using AgentUnderTest a = await AgentUnderTest.StartAsync(
-            "a", directory.Path, Arbiter, "--tls-directory", directory.File("node"), "--tls-node-names-required", "true", "--guest-listen", listen);
+            "a", directory.Path, Arbiter, "--tls-directory", directory.File("node"), "--tls-node-names-required", "true",
+            "--guest-listen", listen);
         await PrepareAsync(a, "v");
         (await QemuAsync("mine")).EnsureSuccess().ShouldContain("16777216 bytes");
         (await QemuAsync("other")).Error.ShouldContain("must be for colo-guest or v.test.colo-guest");
@@ -177,7 +180,8 @@ public sealed class IdentityTests : IDisposable
         string[] parts = address.Split(':');
         return await NbdClient.ConnectAsync(new NbdClientOptions
         {
-            Endpoint = NbdEndpoint.Tcp(parts[0], int.Parse(parts[1], System.Globalization.CultureInfo.InvariantCulture), export, useTls: true),
+            Endpoint = NbdEndpoint.Tcp(
+                parts[0], int.Parse(parts[1], System.Globalization.CultureInfo.InvariantCulture), export, useTls: true),
             Tls = new()
             {
                 TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)],

@@ -22,7 +22,8 @@ public class KilledGuestTests
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "the primary holds");
         await using (RunningTool first = BeginWrites(pair.A.GuestUri(uid), 0x11, blocks: 200))
         {
-            await Eventually.TrueAsync(() => first.Output.Contains("sent", StringComparison.Ordinal), "the first guest waits for its writes");
+            await Eventually.TrueAsync(
+                () => first.Output.Contains("sent", StringComparison.Ordinal), "the first guest waits for its writes");
         }
 
         await using RunningTool next = RunningTool.Start(
@@ -43,7 +44,8 @@ public class KilledGuestTests
     }
 
     /// <summary>Sends writes of 4 KiB and waits for none. Says "sent" when the socket has taken all of them.</summary>
-    private static RunningTool BeginWrites(string uri, byte pattern, int blocks) => RunningTool.Start("/usr/bin/python3", ["-c", string.Create(
+    private static RunningTool BeginWrites(string uri, byte pattern, int blocks) =>
+        RunningTool.Start("/usr/bin/python3", ["-c", string.Create(
         CultureInfo.InvariantCulture,
         $"""
         import nbd, time

@@ -40,7 +40,8 @@ public sealed class LateDeliveryTests
             try
             {
                 await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
-                await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = secondary, Wait = true });
+                await pair.A.Client.AttachSecondaryAsync(
+                    new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = secondary, Wait = true });
                 return true;
             }
             catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)

@@ -31,7 +31,8 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         await authority.MountAsync(directory.File("tls"), TestAuthority.AgentName);
         agent = await AgentUnderTest.StartAsync(
             "a", directory.Path, directory.File("arb"),
-            "--tls-directory", directory.File("tls"), "--grpc-listen", $"unix:{Path.Combine(directory.Path, "a", "grpc.sock")},0.0.0.0:{grpcPort}");
+            "--tls-directory", directory.File("tls"),
+            "--grpc-listen", $"unix:{Path.Combine(directory.Path, "a", "grpc.sock")},0.0.0.0:{grpcPort}");
     }
 
     [Theory]
@@ -125,7 +126,12 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         NbdClientException answer = await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(new NbdClientOptions
         {
             Endpoint = NbdEndpoint.Tcp("127.0.0.1", PortOf(agent.ReplicationAddress), "v@1", useTls: true),
-            Tls = new() { TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)], ClientCertificate = agents, ServerName = TestAuthority.AgentName },
+            Tls = new()
+            {
+                TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)],
+                ClientCertificate = agents,
+                ServerName = TestAuthority.AgentName,
+            },
         }));
         answer.Message.ShouldContain("the server rejected", Case.Insensitive, "it is heard; there is no such volume");
     }
@@ -143,21 +149,29 @@ public sealed class ListenerLimitTests : IAsyncLifetime
             await using SslStream tls = new(new NetworkStream(grpc), leaveInnerStreamOpen: false, (_, _, _, _) => true);
             await Should.ThrowAsync<Exception>(async () =>
             {
-                await tls.AuthenticateAsClientAsync(new SslClientAuthenticationOptions { TargetHost = "a", ClientCertificateContext = context });
+                await tls.AuthenticateAsClientAsync(
+                    new SslClientAuthenticationOptions { TargetHost = "a", ClientCertificateContext = context });
                 await tls.ReadExactlyAsync(new byte[1]);
             });
             await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(new NbdClientOptions
             {
                 Endpoint = NbdEndpoint.Tcp("127.0.0.1", PortOf(agent.ReplicationAddress), "v@1", useTls: true),
-                Tls = new() { TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)], ClientCertificate = stranger, ServerName = TestAuthority.AgentName },
+                Tls = new()
+                {
+                    TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)],
+                    ClientCertificate = stranger,
+                    ServerName = TestAuthority.AgentName,
+                },
             }));
         }
 
         await Eventually.TrueAsync(
             async () => await agent.ScrapeAsync() is var metrics && new[] { "grpc", "replication" }.All(
-                where => metrics.Contains($$"""colo_tls_refused_total{node="a",where="{{where}}"} {{Refused}}""", StringComparison.Ordinal)),
+                where =>
+                    metrics.Contains($$"""colo_tls_refused_total{node="a",where="{{where}}"} {{Refused}}""", StringComparison.Ordinal)),
             "each is counted");
-        agent.Log.Split('\n').Count(line => line.Contains("foreign-ca", StringComparison.Ordinal)).ShouldBeInRange(1, 3 * PeerLogLimit.LinesPerMinute);
+        agent.Log.Split('\n').Count(line => line.Contains("foreign-ca", StringComparison.Ordinal))
+            .ShouldBeInRange(1, 3 * PeerLogLimit.LinesPerMinute);
     }
 
     [Fact]

@@ -47,11 +47,14 @@ public class OlderCopyTests
     private static async Task IsRefusedAsync(AgentPair pair, string uid, long term)
     {
         StopRequest takeOver = new() { Volume = Ref(uid, term), Failover = true };
-        (await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.StopAsync(takeOver))).Status.Detail.ShouldContain("this is an older copy");
+        (await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.StopAsync(takeOver))).Status.Detail
+            .ShouldContain("this is an older copy");
         (await pair.B.StatusAsync(uid)).State.ShouldBe(ReplicaState.Faulted, "so that the control plane looks for another copy");
     }
 
-    /// <summary>While b's pool was not mounted, b got a new copy, which has 0x52. Now a is dead, and b has its old pool, with 0x51.</summary>
+    /// <summary>
+    /// While b's pool was not mounted, b got a new copy, which has 0x52. Now a is dead, and b has its old pool, with 0x51.
+    /// </summary>
     private static async Task<string> OlderCopyOnBAsync(AgentPair pair)
     {
         string uid = await pair.CreateAsync("older");

@@ -30,7 +30,11 @@ public class OptionsTests
     [Fact]
     public void Options_of_every_kind_are_read()
     {
-        AgentOptions options = Read([.. Minimal, "--tls-agent-names=a,b", "--max-volumes", "7", "--pool", "fast=/f", "--log-format", "json", "--peer-timeout", "1500ms"]);
+        AgentOptions options = Read(
+            [
+                .. Minimal, "--tls-agent-names=a,b", "--max-volumes", "7", "--pool", "fast=/f", "--log-format", "json",
+                "--peer-timeout", "1500ms",
+            ]);
         options.Tls.AgentNames.ShouldBe(["a", "b"]);
         options.Limits.MaxVolumes.ShouldBe(7);
         options.Limits.PeerTimeout.ShouldBe(TimeSpan.FromSeconds(1.5));
@@ -48,11 +52,14 @@ public class OptionsTests
     [InlineData("--socket-directory: expected an absolute path, not 'relative'", "--socket-directory=relative")]
     [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1'", "--grpc-listen=127.0.0.1")]
     [InlineData("--grpc-listen: expected IP:port or unix:/path with a port of 0-65535, not 'unix:relative'", "--grpc-listen=unix:relative")]
-    [InlineData("--replication-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1:70000'", "--replication-listen=127.0.0.1:70000")]
+    [InlineData(
+        "--replication-listen: expected IP:port or unix:/path with a port of 0-65535, not '127.0.0.1:70000'",
+        "--replication-listen=127.0.0.1:70000")]
     [InlineData("--metrics-listen: expected IP:port with a port of 0-65535, not 'unix:/m'", "--metrics-listen=unix:/m")]
     [InlineData("--max-volumes: a number from 1 to 4096, not '0'", "--max-volumes=0")]
     [InlineData("--log-format: text or json, not 'xml'", "--log-format=xml")]
-    [InlineData("--tls-certificate-file, --tls-key-file, --tls-ca-file: all three, or none, or --tls-directory", "--tls-key-file=/dev/null")]
+    [InlineData(
+        "--tls-certificate-file, --tls-key-file, --tls-ca-file: all three, or none, or --tls-directory", "--tls-key-file=/dev/null")]
     [InlineData("--tls-certificate-file: no file at '/nowhere/tls.crt'", "--tls-directory=/nowhere")]
     [InlineData("--kubernetes: auto, true or false, not 'maybe'", "--kubernetes=maybe")]
     [InlineData("--kubeconfig: no file at '/nowhere'", "--kubeconfig=/nowhere")]
@@ -72,7 +79,8 @@ public class OptionsTests
 
     [Fact]
     public void A_duration_out_of_range_is_refused_with_its_bounds() =>
-        Faults("--kubernetes-timeout", "5ms").ShouldContain(f => f.StartsWith("--kubernetes-timeout: ", StringComparison.Ordinal) && f.Contains("from 100ms to 1m, not '5ms'"));
+        Faults("--kubernetes-timeout", "5ms").ShouldContain(
+            f => f.StartsWith("--kubernetes-timeout: ", StringComparison.Ordinal) && f.Contains("from 100ms to 1m, not '5ms'"));
 
     [Fact]
     public void The_command_line_overrides_the_environment_which_overrides_pod_variables()
@@ -111,5 +119,6 @@ public class OptionsTests
 
     [Fact]
     public void A_socket_directory_too_long_for_a_unix_socket_is_refused_at_start() =>
-        Faults("--socket-directory", "/" + new string('d', 60)).ShouldContain(f => f.StartsWith("--socket-directory: at most ", StringComparison.Ordinal));
+        Faults("--socket-directory", "/" + new string('d', 60))
+            .ShouldContain(f => f.StartsWith("--socket-directory: at most ", StringComparison.Ordinal));
 }

@@ -41,7 +41,8 @@ public sealed class OtherUserTests
         (await AsStrangerAsync($"{command} {planted}")).EnsureSuccess();
         ToolResult result = await Tool.RunAsync(
             AgentCommandLine.Program,
-            "--node-name", "a", "--pool", $"p={shared.File("p")}", "--socket-directory", shared.File("s"), "--memory-buffer-directory", planted);
+            "--node-name", "a", "--pool", $"p={shared.File("p")}", "--socket-directory", shared.File("s"),
+            "--memory-buffer-directory", planted);
         result.ExitCode.ShouldBe(1);
         result.Error.ShouldStartWith($"colo-agent: {planted} {reason}");
     }

@@ -22,8 +22,10 @@ public sealed class PeerNamesTests
     [Fact]
     public void No_certificate_is_needed_on_a_unix_socket_or_if_TLS_is_turned_off()
     {
-        PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" } }).RefusalOfOperator(certificate: null, isTcp: false, "unix").ShouldBeNull();
-        PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" }, GuestTls = "none" }).RefusalOfGuest(Nameless, "disk.default").ShouldBeNull();
+        PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" } }).RefusalOfOperator(certificate: null, isTcp: false, "unix")
+            .ShouldBeNull();
+        PeersOf(new() { Tls = new() { Directory = "/etc/colo/tls" }, GuestTls = "none" }).RefusalOfGuest(Nameless, "disk.default")
+            .ShouldBeNull();
         PeerNames plain = PeersOf(new());
         plain.RefusalOfOperator(certificate: null, isTcp: true, Nameless.Address).ShouldBeNull();
         plain.RefusalOfAgent(Nameless).ShouldBeNull();

@@ -6,8 +6,8 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>
-/// The primary's node loses power, and its disk loses what was not flushed. The guest lives elsewhere, or a person counts on every acknowledged write:
-/// the secondary has all of them.
+/// The primary's node loses power, and its disk loses what was not flushed. The guest lives elsewhere, or a person counts on every
+/// acknowledged write: the secondary has all of them.
 /// </summary>
 public sealed class PowerLossTests : IAsyncDisposable
 {
@@ -37,7 +37,8 @@ public sealed class PowerLossTests : IAsyncDisposable
         string uid = await LosePowerAfterAnUnflushedWriteAsync();
         await pair!.B.SignalAsync("STOP");
         await pair.A.StartAsync();
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Faulted, "a says that it cannot serve");
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Faulted, "a says that it cannot serve");
         (await pair.A.StatusAsync(uid)).Fault.ShouldContain("may lack acknowledged writes");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
         await pair.B.SignalAsync("CONT");
@@ -90,7 +91,8 @@ public sealed class PowerLossTests : IAsyncDisposable
     {
         try
         {
-            await pair!.A.Client.CheckPromotionAsync(new CheckPromotionRequest { Volume = Ref(uid, term), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+            await pair!.A.Client.CheckPromotionAsync(
+                new CheckPromotionRequest { Volume = Ref(uid, term), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
             return null;
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
@@ -104,7 +106,8 @@ public sealed class PowerLossTests : IAsyncDisposable
     {
         long next = DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeSeconds();
         string stat = await File.ReadAllTextAsync("/proc/stat");
-        await File.WriteAllTextAsync(directory.File("stat"), System.Text.RegularExpressions.Regex.Replace(stat, "btime [0-9]+", $"btime {next}"));
+        await File.WriteAllTextAsync(
+            directory.File("stat"), System.Text.RegularExpressions.Regex.Replace(stat, "btime [0-9]+", $"btime {next}"));
         await File.WriteAllTextAsync(directory.File("boot_id"), id + "\n");
     }
 
@@ -114,13 +117,15 @@ public sealed class PowerLossTests : IAsyncDisposable
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
         pair = await StartUnderAsync(
             ["unshare", "--mount", "bash", "-euc",
-                "if [ -e $0/boot_id ]; then mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; fi; exec \"$@\"",
+                "if [ -e $0/boot_id ]; then mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; fi; "
+                + "exec \"$@\"",
                 directory.Path]);
         string uid = await pair.CreateAsync("power");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
 
         // qemu-io flushes when it ends. Without stdbuf it prints nothing before.
-        await using RunningTool guest = RunningTool.Start("stdbuf", ["-oL", "qemu-io", "-f", "raw", "-c", "write -P 0x22 0 1M", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
+        await using RunningTool guest = RunningTool.Start(
+            "stdbuf", ["-oL", "qemu-io", "-f", "raw", "-c", "write -P 0x22 0 1M", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
         await Eventually.TrueAsync(() => guest.Output.Contains("wrote 1048576", StringComparison.Ordinal), "the write is acknowledged");
         await pair.A.KillAsync();
         await using (FileStream disk = new(pair.A.DiskPath(uid), FileMode.Open, FileAccess.Write, FileShare.ReadWrite))

@@ -83,7 +83,8 @@ public sealed class QemuPeerTests : IDisposable
 
         // QEMU offers no checksums. That is no fault of the volume.
         await agent.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1) });
-        await Eventually.TrueAsync(async () => (await agent.StatusAsync(uid)).Verify.State == VerifyState.NotSupported, "the verify says so");
+        await Eventually.TrueAsync(
+            async () => (await agent.StatusAsync(uid)).Verify.State == VerifyState.NotSupported, "the verify says so");
         (await agent.StatusAsync(uid)).Fault.ShouldBeEmpty();
 
         // Start took the first checkpoint.
@@ -101,7 +102,8 @@ public sealed class QemuPeerTests : IDisposable
         await ReplicateAsync(agent, uid, PeerOf(secondary));
         const int writes = 4000;
         Task<ToolResult> writing = Tool.RunAsync(
-            "qemu-img", "bench", "-f", "raw", "-w", "-c", $"{writes}", "-d", "16", "-s", "4k", "-S", "12k", "--pattern=85", agent.GuestUri(uid));
+            "qemu-img", "bench", "-f", "raw", "-w", "-c", $"{writes}", "-d", "16", "-s", "4k", "-S", "12k", "--pattern=85",
+            agent.GuestUri(uid));
 
         int amidWrites = 0;
         while (!writing.IsCompleted)
@@ -191,7 +193,8 @@ public sealed class QemuPeerTests : IDisposable
         await using MemoryDisk disk = new(1 << 20);
         ReplicationExports exports = new(AnyPeer, TimeProvider.System, NullLogger<ReplicationExports>.Instance);
         string? refusal = null;
-        exports.Serve("plainly", 1, new SecondaryExports(new("plainly@1", disk), new(PlainName, disk), Lineage: null), (_, _) => new(refusal));
+        exports.Serve(
+            "plainly", 1, new SecondaryExports(new("plainly@1", disk), new(PlainName, disk), Lineage: null), (_, _) => new(refusal));
         (await exports.FindAsync(PlainName, new("here"), CancellationToken.None)).Export.ShouldNotBeNull();
 
         refusal = "it misses writes";

@@ -182,7 +182,8 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await Guest.WriteAsync(A.GuestUri(uid), 0x72, "0", "2M");
         await Eventually.TrueAsync(
-            async () => (await B.StatusAsync(uid)).State == ReplicaState.Prepared, "b has dropped the buffer of the term it missed writes of");
+            async () => (await B.StatusAsync(uid)).State == ReplicaState.Prepared,
+            "b has dropped the buffer of the term it missed writes of");
         await B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
         await A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = Pair.PeerB, Wait = true });
         await Guest.ExpectEqualAsync(A.DiskPath(uid), B.DiskPath(uid));
@@ -225,7 +226,8 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         string boot = new StoredReplicaFile(Path.Combine(B.PoolDirectory, uid, ReplicaFiles.StateFileName)).Read()!.BootId;
         string active = Path.Combine(buffers, $"active-{new EpochStore(buffers, B.DiskPath(uid), 0, boot).Read().Epoch}.qcow2");
         string hidden = active.Replace("active", "hidden", StringComparison.Ordinal);
-        string overDisk = $"driver=qcow2,file.filename={hidden},backing.driver=raw,backing.file.filename={B.DiskPath(uid)},backing.file.locking=off";
+        string overDisk =
+            $"driver=qcow2,file.filename={hidden},backing.driver=raw,backing.file.filename={B.DiskPath(uid)},backing.file.locking=off";
         ToolResult check = await Tool.RunAsync("qemu-img", "check", "-U", "--image-opts", overDisk);
 
         // 3: clusters that are reserved and not used yet count as leaked; a corrupt image would be 2.

@@ -38,7 +38,8 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         File.Move(Disk + ".copy", Disk, overwrite: true);
         await agent.StartAsync();
         await ExpectFaultAsync("another file");
-        await Should.ThrowAsync<Grpc.Core.RpcException>(async () => await agent.Client.PrepareAsync(AgentPair.Request("v", 1, Role.Primary)));
+        await Should.ThrowAsync<Grpc.Core.RpcException>(async () =>
+            await agent.Client.PrepareAsync(AgentPair.Request("v", 1, Role.Primary)));
         await ExpectFaultAsync("another file");
 
         string accept = Path.Combine(Path.GetDirectoryName(Disk)!, "accept-disk");
@@ -120,7 +121,8 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         await Guest.ExpectAsync(machine.GuestUri("w"), 0x11, "0", "64k");
         await machine.KillAsync();
 
-        File.SetLastWriteTimeUtc(Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(machine.DiskPath("w")))!, ".probe"), DateTime.UtcNow.AddHours(-1));
+        File.SetLastWriteTimeUtc(
+            Path.Combine(Path.GetDirectoryName(Path.GetDirectoryName(machine.DiskPath("w")))!, ".probe"), DateTime.UtcNow.AddHours(-1));
         await File.WriteAllTextAsync(directory.File("boot"), "22222222-2222-4333-8444-555555555555\n");
         await machine.StartAsync();
         VolumeStatus status = await machine.StatusAsync("w");

@@ -49,7 +49,8 @@ public class ResyncTests
         await pair.A.KillAsync();
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Syncing);
         await pair.A.StartAsync();
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).BytesOutOfSync is > 0 and < 40 << 20, "the map is still there");
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).BytesOutOfSync is > 0 and < 40 << 20, "the map is still there");
         ResyncOutcome resync = await RejoinAsync(pair, pair.A, pair.B, uid, 1, pair.PeerB);
         resync.Mode.ShouldBe("Bitmap");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
@@ -84,7 +85,8 @@ public class ResyncTests
 
         ResyncOutcome resync = await RejoinAsync(pair, pair.B, pair.A, uid, term, pair.PeerA);
         resync.Mode.ShouldBe("Bitmap");
-        resync.CopiedBytes.ShouldBeLessThanOrEqualTo((4 << 20) + 65536, "the extent that the dead primary was writing to, and what the new one wrote");
+        resync.CopiedBytes
+            .ShouldBeLessThanOrEqualTo((4 << 20) + 65536, "the extent that the dead primary was writing to, and what the new one wrote");
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x42, "8M", "1M");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
@@ -109,7 +111,8 @@ public class ResyncTests
 
         await pair.A.StartAsync();
         await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
-        RpcException refused = await Should.ThrowAsync<RpcException>(() => StartAndAttachAsync(pair.B, pair.A, uid, term, pair.PeerA, wait: false));
+        RpcException refused = await Should.ThrowAsync<RpcException>(
+            () => StartAndAttachAsync(pair.B, pair.A, uid, term, pair.PeerA, wait: false));
         refused.Status.Detail.ShouldContain("a is refused: it served alone under term 1");
         (await pair.B.StatusAsync(uid)).AttachFailure.ShouldBe(refused.Status.Detail);
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x44, "0", "64k");
@@ -225,14 +228,16 @@ public class ResyncTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x62, "0", "32M");
         await pair.B.StartAsync();
         await StartAndAttachAsync(pair.A, pair.B, uid, 1, pair.PeerB, wait: false);
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Resync is { DoneBytes: > 2 << 20 }, "a part of it is filled");
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).Resync is { DoneBytes: > 2 << 20 }, "a part of it is filled");
         (await pair.B.StatusAsync(uid)).State.ShouldBe(ReplicaState.Syncing);
         (await pair.B.StatusAsync(uid)).HoldsOlder.ShouldBeTrue();
         await pair.A.KillAsync();
         await pair.B.Client.CheckPromotionAsync(
             new CheckPromotionRequest { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LastCheckpoint, AcceptDataLoss = true });
         long term = pair.RecordTakeover(uid);
-        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LastCheckpoint });
+        await pair.B.Client.StopAsync(
+            new StopRequest { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LastCheckpoint });
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x61, "0", "32M");
         await Eventually.TrueAsync(
             async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "the older content is committed");
@@ -248,7 +253,8 @@ public class ResyncTests
         VolumeRecord record = pair.Record(uid);
         bool isInSync = record.SecondaryState == SecondaryState.InSync;
         await Eventually.TrueAsync(
-            async () => (await pair.B.StatusAsync(uid)).State == (isInSync ? ReplicaState.Running : ReplicaState.Prepared), "b knows its state");
+            async () => (await pair.B.StatusAsync(uid)).State == (isInSync ? ReplicaState.Running : ReplicaState.Prepared),
+            "b knows its state");
         if (!isInSync)
         {
             await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, record.Term), Resync = ResyncMode.None });
@@ -257,7 +263,8 @@ public class ResyncTests
         long next = record.Term + 1;
         await pair.B.Client.CheckPromotionAsync(new CheckPromotionRequest { Volume = Ref(uid, next), AcceptDataLoss = forced });
         pair.RecordTakeover(uid).ShouldBe(next);
-        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, next), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
+        await pair.B.Client.StopAsync(
+            new StopRequest { Volume = Ref(uid, next), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
         return next;
     }
 
@@ -299,7 +306,8 @@ public class ResyncTests
         AgentUnderTest primary, AgentUnderTest secondary, string uid, long term, Peer peer, bool wait)
     {
         await Eventually.TrueAsync(
-            async () => (await secondary.StatusAsync(uid)).State is ReplicaState.Prepared or ReplicaState.Syncing, "the secondary can be started");
+            async () => (await secondary.StatusAsync(uid)).State is ReplicaState.Prepared or ReplicaState.Syncing,
+            "the secondary can be started");
         await secondary.Client.StartAsync(new StartRequest { Volume = Ref(uid, term) });
         await Eventually.TrueAsync(async () => !(await primary.StatusAsync(uid)).Suspended, "the primary serves");
         await primary.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, term), Peer = peer, Wait = wait });

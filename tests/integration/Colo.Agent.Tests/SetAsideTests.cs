@@ -24,7 +24,8 @@ public sealed class SetAsideTests
         PrepareReply prepared = await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
 
         prepared.Created.ShouldBeTrue();
-        File.Exists(Path.Combine(Directory.GetDirectories(Path.Combine(pair.B.PoolDirectory, ".set-aside")).ShouldHaveSingleItem(), "disk.raw")).ShouldBeTrue();
+        File.Exists(Path.Combine(Directory.GetDirectories(Path.Combine(pair.B.PoolDirectory, ".set-aside")).ShouldHaveSingleItem(),
+            "disk.raw")).ShouldBeTrue();
     }
 
     [Fact]
@@ -78,8 +79,10 @@ public sealed class SetAsideTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
         VolumeRecord record = pair.Record(uid);
         new VolumeRecordFile(pair.ArbiterDirectory, uid)
-            .TryReplace(record, record with { Term = 2, Primary = "b", Secondary = "c", SecondaryState = SecondaryState.InSync }).Done.ShouldBeTrue();
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a knows that its term is over");
+            .TryReplace(record, record with { Term = 2, Primary = "b", Secondary = "c", SecondaryState = SecondaryState.InSync }).Done
+            .ShouldBeTrue();
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a knows that its term is over");
 
         await pair.A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 2), RecordRevision = pair.Record(uid).Revision });
 
@@ -109,7 +112,8 @@ public sealed class SetAsideTests
         FlipByte(Path.Combine(pair.A.PoolDirectory, uid, "replica.state"));
         await pair.A.StartAsync();
 
-        RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)));
+        RpcException refused = await Should.ThrowAsync<RpcException>(
+            async () => await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)));
 
         refused.StatusCode.ShouldBe(StatusCode.DataLoss);
     }

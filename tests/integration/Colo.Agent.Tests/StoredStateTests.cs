@@ -17,7 +17,8 @@ public sealed class StoredStateTests : IDisposable
     [InlineData("\"generation\": \"g\"", "\"generation\": null")]
     [InlineData("\"role\": \"Primary\"", "\"role\": \"Unspecified\"")]
     [InlineData("\"medium\": \"Memory\"", "\"medium\": 77")]
-    [InlineData("\"peer\": null", "\"peer\": {\"node\": null, \"replicationAddress\": \"b:1\", \"exportName\": \"\", \"qmpAddress\": \"\"}")]
+    [InlineData(
+        "\"peer\": null", "\"peer\": {\"node\": null, \"replicationAddress\": \"b:1\", \"exportName\": \"\", \"qmpAddress\": \"\"}")]
     [InlineData("\"arbiterDirectory\": \"/run/records\"", "\"arbiterDirectory\": \"records\"")]
     public void A_state_with_a_part_missing_or_unknown_is_damaged(string good, string bad)
     {
@@ -37,7 +38,8 @@ public sealed class StoredStateTests : IDisposable
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);
         new StoredReplicaFile(path).Write(State());
         string text = Encoding.UTF8.GetString(new AtomicFile(path, "replica").Read()!.Bytes.Span);
-        string older = string.Join('\n', text.Split('\n').Where(line => !line.Contains("\"record", StringComparison.Ordinal) && !line.Contains("\"mayHoldData", StringComparison.Ordinal)));
+        string older = string.Join('\n', text.Split('\n').Where(
+            line => !line.Contains("\"record", StringComparison.Ordinal) && !line.Contains("\"mayHoldData", StringComparison.Ordinal)));
         older.Length.ShouldBeLessThan(text.Length);
         new AtomicFile(path, "replica").Write(Encoding.UTF8.GetBytes(older));
 
@@ -57,9 +59,11 @@ public sealed class StoredStateTests : IDisposable
             byte[] bad = [.. good];
             bad[at] ^= 0x10;
             File.WriteAllBytes(path, bad);
-            Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path).Read(), $"byte {at}").Kind.ShouldBe(VolumeFaultKind.Damaged);
+            Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path).Read(), $"byte {at}").Kind
+                .ShouldBe(VolumeFaultKind.Damaged);
             File.WriteAllBytes(path, good[..at]);
-            Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path).Read(), $"{at} bytes").Kind.ShouldBe(VolumeFaultKind.Damaged);
+            Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path).Read(), $"{at} bytes").Kind
+                .ShouldBe(VolumeFaultKind.Damaged);
         }
 
         File.WriteAllBytes(path, good);
@@ -87,11 +91,15 @@ public sealed class StoredStateTests : IDisposable
         Should.Throw<VolumeFaultException>(() => new StoredReplicaFile(path, guards).Read()).Message.ShouldContain(directory.File(kept));
     }
 
-    /// <summary>The disk may have lost writes when a slow flush was interrupted. The buffers are in memory, and the promotion can be completed only with them.</summary>
+    /// <summary>
+    /// The disk may have lost writes when a slow flush was interrupted. The buffers are in memory, and the promotion can be completed only
+    /// with them.
+    /// </summary>
     [Fact]
     public async Task Buffers_of_an_unfinished_promotion_count_although_the_disk_may_have_lost_writes()
     {
-        AgentOptions options = new() { NodeName = "n", Pools = new() { ["default"] = directory.Path }, MemoryBufferDirectory = directory.File("mem") };
+        AgentOptions options =
+            new() { NodeName = "n", Pools = new() { ["default"] = directory.Path }, MemoryBufferDirectory = directory.File("mem") };
         Directory.CreateDirectory(options.MemoryBufferDirectory);
         StoredReplica state = State() with { BootId = BootId.Current };
         ReplicaSpec secondary = state.Spec with { Role = Contracts.Role.Secondary };
@@ -121,7 +129,8 @@ public sealed class StoredStateTests : IDisposable
         Generation = "g",
         Spec = new(
             "v", 3, Contracts.Role.Primary, "disk", "vms", 1 << 20, "default",
-            new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite, null, "/run/records", 0, "",
+            new(Contracts.BufferMedium.Memory, 1 << 20, Contracts.BufferFullPolicy.Checkpoint), Contracts.RecoveryPoint.LatestWrite, null,
+            "/run/records", 0, "",
             GuestTcp: false),
     };
 }

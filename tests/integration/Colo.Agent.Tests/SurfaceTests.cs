@@ -39,7 +39,11 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         await call.RequestStream.WriteAsync(new ServerReflectionRequest { ListServices = "" });
         (await call.ResponseStream.MoveNext(CancellationToken.None)).ShouldBeTrue();
         call.ResponseStream.Current.ListServicesResponse.Service.Select(s => s.Name)
-            .ShouldBe(["colo.agent.v1.Agent", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection", "grpc.reflection.v1.ServerReflection"],
+            .ShouldBe(
+                [
+                    "colo.agent.v1.Agent", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection",
+                    "grpc.reflection.v1.ServerReflection",
+                ],
                 ignoreOrder: true);
     }
 
@@ -76,7 +80,8 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         }
 
         await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
-        await Eventually.TrueAsync(async () => !(await ScrapeAsync()).Contains(labels, StringComparison.Ordinal), "the metrics go with the volume");
+        await Eventually.TrueAsync(
+            async () => !(await ScrapeAsync()).Contains(labels, StringComparison.Ordinal), "the metrics go with the volume");
     }
 
     [Fact]
@@ -84,7 +89,8 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     {
         using Grpc.Net.Client.GrpcChannel channel = Grpc.Net.Client.GrpcChannel.ForAddress($"http://{A.MetricsAddress}");
         await Should.ThrowAsync<RpcException>(
-            async () => await new Contracts.Agent.AgentClient(channel).StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow.AddSeconds(20)));
+            async () =>
+                await new Contracts.Agent.AgentClient(channel).StatusAsync(new StatusRequest(), deadline: DateTime.UtcNow.AddSeconds(20)));
     }
 
     [Fact]
@@ -130,7 +136,8 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         {
             try
             {
-                watches.AddRange((await File.ReadAllLinesAsync(fd)).Where(line => line.StartsWith("inotify wd:", StringComparison.Ordinal)));
+                watches.AddRange(
+                    (await File.ReadAllLinesAsync(fd)).Where(line => line.StartsWith("inotify wd:", StringComparison.Ordinal)));
             }
             catch (IOException)
             {
@@ -166,7 +173,8 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task A_shutdown_closes_every_volume_cleanly_and_json_logs_say_so()
     {
         using TempDirectory directory = new(onTmpfs: true);
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, directory.File("arb"), "--log-format", "json");
+        await using AgentUnderTest agent = await AgentUnderTest.StartAsync(
+            "a", directory.Path, directory.File("arb"), "--log-format", "json");
         new VolumeRecordFile(directory.File("arb"), "end").TryCreate(new("end", 1, "a", "", SecondaryState.None));
         await agent.Client.PrepareAsync(Request("end", 1, Role.Primary));
         await Guest.WriteAsync(agent.GuestUri("end"), 3, "0", "4k");

@@ -24,7 +24,8 @@ public sealed class ThreadShortageTests
     {
         private int calls;
 
-        protected override void QueueTask(Task task) => TryExecuteTask(calls++ > 0 ? task : throw new InvalidOperationException("no thread"));
+        protected override void QueueTask(Task task) =>
+            TryExecuteTask(calls++ > 0 ? task : throw new InvalidOperationException("no thread"));
 
         protected override bool TryExecuteTaskInline(Task task, bool taskWasPreviouslyQueued) => false;
 

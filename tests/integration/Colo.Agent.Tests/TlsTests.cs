@@ -51,8 +51,10 @@ public sealed class TlsTests : IDisposable
                 .StatusCode.ShouldBeOneOf(StatusCode.Unavailable, StatusCode.Internal);
         }
 
-        await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains("foreign-ca", StringComparison.Ordinal)), "the foreign authority is named");
-        await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains("not now", StringComparison.Ordinal)), "the end of validity is named");
+        await Eventually.TrueAsync(
+            () => Task.FromResult(agent.Log.Contains("foreign-ca", StringComparison.Ordinal)), "the foreign authority is named");
+        await Eventually.TrueAsync(
+            () => Task.FromResult(agent.Log.Contains("not now", StringComparison.Ordinal)), "the end of validity is named");
         (await agent.ScrapeAsync()).ShouldMatch("""colo_tls_refused_total\{node="c",where="grpc"\} [3-9]""");
     }
 
@@ -92,7 +94,8 @@ public sealed class TlsTests : IDisposable
 
         using X509Certificate2 agent = authority.Issue(TestAuthority.AgentName);
         (await Should.ThrowAsync<NbdClientException>(
-            () => NbdClient.ConnectAsync(ReplicationOf(pair.B, uid, agent, TestAuthority.OperatorName)))).Kind.ShouldBe(NbdClientErrorKind.Tls);
+            () => NbdClient.ConnectAsync(ReplicationOf(pair.B, uid, agent, TestAuthority.OperatorName)))).Kind
+                .ShouldBe(NbdClientErrorKind.Tls);
         await (await NbdClient.ConnectAsync(ReplicationOf(pair.B, uid, agent, TestAuthority.AgentName))).DisposeAsync();
         (await pair.B.ScrapeAsync()).ShouldMatch("""colo_tls_refused_total\{node="b",where="replication"\} [1-9]""");
     }
@@ -209,7 +212,8 @@ public sealed class TlsTests : IDisposable
         string socket = Path.Combine(directory.Path, "c", "grpc.sock");
         return (
             await AgentUnderTest.StartAsync(
-                "c", directory.Path, directory.File("arb"), "--tls-directory", tlsDirectory, "--grpc-listen", $"unix:{socket},127.0.0.1:{port}"),
+                "c", directory.Path, directory.File("arb"), "--tls-directory", tlsDirectory,
+                "--grpc-listen", $"unix:{socket},127.0.0.1:{port}"),
             port);
     }
 

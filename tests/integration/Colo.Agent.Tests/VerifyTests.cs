@@ -35,7 +35,8 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         done.FirstDifference.ShouldBe(9 << 20);
         await Guest.ExpectEqualAsync(A.DiskPath(uid), Pair.B.DiskPath(uid));
         await Guest.ExpectDiskAsync(Pair.B.DiskPath(uid), 0x61, "8M", "4M");
-        (await A.ScrapeAsync()).ShouldContain($"colo_verify_different_bytes_total{{volume=\"{uid}\",namespace=\"test\",node=\"a\"}} {3 * BlockBytes}");
+        (await A.ScrapeAsync())
+            .ShouldContain($"colo_verify_different_bytes_total{{volume=\"{uid}\",namespace=\"test\",node=\"a\"}} {3 * BlockBytes}");
         await A.LoggedAsync($"the first at offset {9 << 20}");
 
         (await VerifyAsync(uid, "second")).DifferentBytes.ShouldBe(0);
@@ -73,7 +74,8 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         (await EndAsync(uid)).State.ShouldBe(VerifyState.Interrupted);
         refused = await Should.ThrowAsync<RpcException>(async () => await A.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1) }));
         refused.Status.Detail.ShouldContain("not in sync");
-        refused = await Should.ThrowAsync<RpcException>(async () => await Pair.B.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1) }));
+        refused = await Should.ThrowAsync<RpcException>(
+            async () => await Pair.B.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1) }));
         refused.StatusCode.ShouldBe(StatusCode.FailedPrecondition);
     }
 
@@ -81,7 +83,8 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     public async Task Checksums_are_fenced_as_the_replication_target_is()
     {
         string uid = await Pair.CreateAsync("fenced");
-        (await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(ReplicationNameOf(uid, 2)))).Message.ShouldContain("must be prepared with term 2");
+        (await Should.ThrowAsync<NbdClientException>(() => ConnectAsync(ReplicationNameOf(uid, 2)))).Message
+            .ShouldContain("must be prepared with term 2");
         await using NbdClientDevice checksums = await ConnectAsync(ReplicationNameOf(uid, 1));
         byte[] checksum = new byte[32];
         (await checksums.ReadAsync(0, checksum)).ShouldBe(Blocks.BlockStatus.Ok);
@@ -96,7 +99,8 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
         (await checksums.ReadAsync(0, checksum)).ShouldNotBe(Blocks.BlockStatus.Ok);
     }
 
-    private static string ReplicationNameOf(string uid, long term) => string.Create(CultureInfo.InvariantCulture, $"{uid}@{term}/checksums");
+    private static string ReplicationNameOf(string uid, long term) =>
+        string.Create(CultureInfo.InvariantCulture, $"{uid}@{term}/checksums");
 
     private Task<NbdClientDevice> ConnectAsync(string export)
     {

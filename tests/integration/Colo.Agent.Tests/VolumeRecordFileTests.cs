@@ -119,7 +119,8 @@ public class VolumeRecordFileTests : IDisposable
     public void A_record_of_a_newer_format_is_refused_by_name()
     {
         Records.TryCreate(First);
-        string body = File.ReadAllText(Records.Path).Split("\n  \"sha256\"")[0].Replace("\"format\": 2", "\"format\": 3", StringComparison.Ordinal);
+        string body = File.ReadAllText(Records.Path).Split("\n  \"sha256\"")[0]
+            .Replace("\"format\": 2", "\"format\": 3", StringComparison.Ordinal);
         string hash = Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData(System.Text.Encoding.UTF8.GetBytes(body)));
         File.WriteAllText(Records.Path, $"{body}\n  \"sha256\": \"{hash}\"\n}}");
         Should.Throw<InvalidDataException>(() => Records.Read()).Message.ShouldContain("newer format");
@@ -128,7 +129,8 @@ public class VolumeRecordFileTests : IDisposable
     [Fact]
     public void A_record_from_before_it_had_a_checksum_is_read_and_gets_one_by_the_next_change()
     {
-        File.WriteAllText(Records.Path, """{"uid":"vol-1","term":1,"primary":"a","secondary":"b","secondaryState":"InSync","revision":4}""");
+        File.WriteAllText(
+            Records.Path, """{"uid":"vol-1","term":1,"primary":"a","secondary":"b","secondaryState":"InSync","revision":4}""");
         VolumeRecord old = Records.Read().ShouldNotBeNull();
         Records.TryReplace(old, old with { Term = 2 }).Done.ShouldBeTrue();
         File.ReadAllText(Records.Path).ShouldContain("\"sha256\"");

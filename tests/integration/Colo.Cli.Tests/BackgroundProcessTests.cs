@@ -13,9 +13,13 @@ public sealed class BackgroundProcessTests : IDisposable
         BackgroundProcess process = new(directory.File("pid"), directory.File("log"));
         process.Start(
             "/usr/bin/python3",
-            ["-c", "import ctypes, threading, time; threading.Thread(target=time.sleep, args=(600,)).start(); ctypes.CDLL(None).pthread_exit(None)"]);
+            [
+                "-c", "import ctypes, threading, time; threading.Thread(target=time.sleep, args=(600,)).start(); "
+                    + "ctypes.CDLL(None).pthread_exit(None)",
+            ]);
         int pid = process.Pid.ShouldNotBeNull();
-        await Eventually.TrueAsync(() => File.ReadAllText($"/proc/{pid}/stat").Contains(") Z ", StringComparison.Ordinal), "its first thread has ended");
+        await Eventually.TrueAsync(
+            () => File.ReadAllText($"/proc/{pid}/stat").Contains(") Z ", StringComparison.Ordinal), "its first thread has ended");
 
         process.Pid.ShouldBe(pid);
 

@@ -26,7 +26,8 @@ public sealed class LocalDirectoryTests
             """);
         foreach (string planted in new[] { layout.MemoryBuffers, layout.Run })
         {
-            (await Tool.RunAsync("setpriv", "--reuid=4321", "--regid=4321", "--clear-groups", "sh", "-c", $"{command} {planted}")).EnsureSuccess();
+            (await Tool.RunAsync("setpriv", "--reuid=4321", "--regid=4321", "--clear-groups", "sh", "-c", $"{command} {planted}"))
+                .EnsureSuccess();
             try
             {
                 foreach (string[] arguments in new string[][] { ["up", "-f", manifest], ["status"] })

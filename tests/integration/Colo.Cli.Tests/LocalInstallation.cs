@@ -15,7 +15,8 @@ internal sealed class LocalInstallation : IAsyncDisposable
 
     public static Task<ToolResult> ColoctlAsync(params string[] arguments) => Tool.RunAsync(Coloctl, arguments);
 
-    public Task<ToolResult> LocalAsync(string verb, params string[] arguments) => ColoctlAsync(["local", verb, .. arguments, "--dir", State]);
+    public Task<ToolResult> LocalAsync(string verb, params string[] arguments) =>
+        ColoctlAsync(["local", verb, .. arguments, "--dir", State]);
 
     public string CommandLine(string arguments) => $"{Coloctl} local {arguments} --dir {State}";
 
@@ -48,7 +49,8 @@ internal sealed class LocalInstallation : IAsyncDisposable
     public Task SignalLoopAsync(string signal) => SignalAsync(Path.Combine(State, "control.pid"), signal);
 
     /// <summary>Writes a pattern of one byte through the guest's address, with qemu-io, and flushes.</summary>
-    public async Task WriteAsync(int pattern, string offset, string length) => await WriteToAsync(await GuestUriAsync(), pattern, offset, length);
+    public async Task WriteAsync(int pattern, string offset, string length) =>
+        await WriteToAsync(await GuestUriAsync(), pattern, offset, length);
 
     public static async Task WriteToAsync(string uri, int pattern, string offset, string length) =>
         (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", $"write -P {pattern} {offset} {length}", "-c", "flush", uri)).EnsureSuccess();
@@ -58,7 +60,8 @@ internal sealed class LocalInstallation : IAsyncDisposable
     /// <summary>qemu-io fails if a byte differs.</summary>
     public async Task ShouldReadAsync(int pattern, string offset, string length)
     {
-        ToolResult read = await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} {offset} {length}", await GuestUriAsync());
+        ToolResult read = await Tool.RunAsync(
+            "qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} {offset} {length}", await GuestUriAsync());
         read.ExitCode.ShouldBe(0, read.Output + read.Error);
         read.Output.ShouldNotContain("Pattern verification failed");
     }

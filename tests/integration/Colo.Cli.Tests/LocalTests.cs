@@ -33,7 +33,8 @@ public sealed class LocalTests
         await using LocalInstallation local = new();
         await local.UpAsync();
         string manifest = local.Manifest + ".larger.yaml";
-        await File.WriteAllTextAsync(manifest, (await File.ReadAllTextAsync(local.Manifest)).Replace("size: 64Mi", "size: 128Mi", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(
+            manifest, (await File.ReadAllTextAsync(local.Manifest)).Replace("size: 64Mi", "size: 128Mi", StringComparison.Ordinal));
 
         ToolResult refused = await local.LocalAsync("up", "-f", manifest);
 

@@ -14,7 +14,8 @@ public sealed class StatusViewTests
     {
         string text = Render(Report(Status() with
         {
-            Resync = new ResyncStatus { Percent = 42, BytesRemaining = ByteQuantity.FromMebibytes(120), EstimatedFinish = Now.AddSeconds(65) },
+            Resync =
+                new ResyncStatus { Percent = 42, BytesRemaining = ByteQuantity.FromMebibytes(120), EstimatedFinish = Now.AddSeconds(65) },
             Errors = [new VolumeError { Node = "node-a", Number = 2, Name = "ForwardFailed", Message = "connection reset" }],
         }));
 
@@ -28,7 +29,8 @@ public sealed class StatusViewTests
     [Fact]
     public void Online_and_in_sync_are_shown_apart()
     {
-        string row = Render(Report(Status())).Split('\n').Single(l => l.Contains("node-b", StringComparison.Ordinal) && l.Contains("Secondary", StringComparison.Ordinal));
+        string row = Render(Report(Status())).Split('\n')
+            .Single(l => l.Contains("node-b", StringComparison.Ordinal) && l.Contains("Secondary", StringComparison.Ordinal));
 
         row.ShouldContain("yes");
         row.ShouldContain("Stale");
@@ -85,7 +87,16 @@ public sealed class StatusViewTests
         SecondaryState = SecondaryState.Stale,
         Replicas =
         [
-            new ReplicaStatus { Node = "node-a", Role = Role.Primary, State = "Alone", Online = true, InSync = true, Term = 2, LastSeen = Now },
+            new ReplicaStatus
+            {
+                Node = "node-a",
+                Role = Role.Primary,
+                State = "Alone",
+                Online = true,
+                InSync = true,
+                Term = 2,
+                LastSeen = Now,
+            },
             new ReplicaStatus { Node = "node-b", Role = Role.Secondary, State = "Running", Online = true, Term = 2, LastSeen = Now },
         ],
         Endpoint = new VolumeEndpoint { Unix = "/run/d.sock", Uri = "nbd+unix:///e?socket=/run/d.sock" },

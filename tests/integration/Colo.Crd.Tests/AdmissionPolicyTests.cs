@@ -21,7 +21,8 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
 
         // Creation: the operator names both nodes. The primary records initialized, and later InSync.
         string recordId = VolumeRecord.NewRecordId();
-        (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.Syncing, recordId: recordId), None)).Done.ShouldBeTrue();
+        (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.Syncing, recordId: recordId), None)).Done
+            .ShouldBeTrue();
         await a.ChangeAsync(r => r with { Initialized = true });
         await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.InSync });
 
@@ -40,7 +41,8 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         await control.ChangeAsync(r => r with { Secondary = "node-c", SecondaryState = SecondaryState.Syncing });
         await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.InSync });
 
-        (await control.Store.ReadAsync(None)).ShouldBe(new VolumeRecord(uid, 3, "node-a", "node-c", SecondaryState.InSync, 12, recordId, initialized: true));
+        (await control.Store.ReadAsync(None))
+            .ShouldBe(new VolumeRecord(uid, 3, "node-a", "node-c", SecondaryState.InSync, 12, recordId, initialized: true));
     }
 
     /// <summary>Older versions wrote no record ID. The operator adds it while agents of both versions run.</summary>
@@ -55,17 +57,24 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         await control.ChangeAsync(r => r with { RecordId = "r1", Initialized = true });
         await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.Stale });
 
-        (await control.Store.ReadAsync(None)).ShouldBe(new VolumeRecord(uid, 1, "node-a", "node-b", SecondaryState.Stale, 4, "r1", initialized: true));
+        (await control.Store.ReadAsync(None))
+            .ShouldBe(new VolumeRecord(uid, 1, "node-a", "node-b", SecondaryState.Stale, 4, "r1", initialized: true));
     }
 
     /// <summary>The volume's primary is node-a, its secondary node-b, its term 5, its revision 7.</summary>
     [Theory]
-    [InlineData("node-b", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'term': 6, 'recordRevision': 8}", "the agent of node-b cannot write the status of this volume: its primary is node-a")]
+    [InlineData(
+        "node-b", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'term': 6, 'recordRevision': 8}",
+        "the agent of node-b cannot write the status of this volume: its primary is node-a")]
     [InlineData("node-b", "{'secondaryState': 'InSync', 'recordRevision': 8}", "its primary is node-a")]
     [InlineData("node-c", "{'secondaryState': 'Stale', 'recordRevision': 8}", "the agent of node-c cannot write")]
-    [InlineData("node-a", "{'currentSecondary': 'node-c', 'recordRevision': 8}", "an agent may change secondaryState, recordRevision and recordContent only, not currentSecondary")]
+    [InlineData(
+        "node-a", "{'currentSecondary': 'node-c', 'recordRevision': 8}",
+        "an agent may change secondaryState, recordRevision and recordContent only, not currentSecondary")]
     [InlineData("node-a", "{'currentPrimary': 'node-c', 'recordRevision': 8}", "not currentPrimary")]
-    [InlineData("node-a", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'recordRevision': 8}", "an agent may change secondaryState, recordRevision and recordContent only")]
+    [InlineData(
+        "node-a", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'recordRevision': 8}",
+        "an agent may change secondaryState, recordRevision and recordContent only")]
     [InlineData("node-a", "{'term': 6, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': 4, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': null, 'recordRevision': 8}", "not term")]
@@ -76,14 +85,21 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     [InlineData("node-a", "{'secondaryState': 'Stale', 'recordRevision': 6}", "recordRevision must rise by one")]
     [InlineData("node-a", "{'secondaryState': 'Stale', 'recordRevision': 9223372036854775807}", "recordRevision must rise by one")]
     [InlineData("node-a", "{'secondaryState': 'Stale'}", "recordRevision must rise by one")]
-    [InlineData("node-a", "{'recordContent': '8:aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffgggggggggghhhhhhhhhhiiiii', 'recordRevision': 8}", "recordContent has at most 84 characters")]
+    [InlineData(
+        "node-a",
+        "{'recordContent': '8:aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffgggggggggghhhhhhhhhhiiiii', 'recordRevision': 8}",
+        "recordContent has at most 84 characters")]
     [InlineData("node-a", "null", "an agent may change secondaryState, recordRevision and recordContent only")]
     [InlineData(null, "{'secondaryState': 'Stale', 'recordRevision': 8}", "the token of this agent does not name its node")]
-    public async Task An_agents_write_that_changes_more_than_the_state_of_its_own_secondary_is_refused(string? node, string status, string says)
+    public async Task An_agents_write_that_changes_more_than_the_state_of_its_own_secondary_is_refused(
+        string? node, string status, string says)
     {
         (string space, _) = await NewVolumeAsync();
         (await crd.PatchAsync(space, "disk",
-            """{"status": {"term": 5, "currentPrimary": "node-a", "currentSecondary": "node-b", "secondaryState": "InSync", "recordRevision": 7, "recordId": "r1", "initialized": true}}""",
+            """
+            {"status": {"term": 5, "currentPrimary": "node-a", "currentSecondary": "node-b", "secondaryState": "InSync",
+              "recordRevision": 7, "recordId": "r1", "initialized": true}}
+            """,
             "/status")).IsSuccess.ShouldBeTrue();
 
         KubeAnswer answer = await crd.PatchAsync(space, "disk", $"{{\"status\": {status.Replace('\'', '"')}}}", "/status", Agent(node));
@@ -127,10 +143,16 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         Task<KubeAnswer> Create(string name, KubeUser? user) => crd.Server.SendAsync(
             HttpMethod.Post,
             "/apis/coordination.k8s.io/v1/namespaces/colo-system/leases",
-            new JsonObject { ["apiVersion"] = "coordination.k8s.io/v1", ["kind"] = "Lease", ["metadata"] = new JsonObject { ["name"] = name } },
+            new JsonObject
+            {
+                ["apiVersion"] = "coordination.k8s.io/v1",
+                ["kind"] = "Lease",
+                ["metadata"] = new JsonObject { ["name"] = name },
+            },
             user: user);
 
-        await Eventually.TrueAsync(async () => (await Create("colo-agent-node-a", Agent("node-a"))).IsSuccess, "an agent creates its own Lease");
+        await Eventually.TrueAsync(
+            async () => (await Create("colo-agent-node-a", Agent("node-a"))).IsSuccess, "an agent creates its own Lease");
         KubeAnswer other = await Create("colo-agent-node-b", Agent("node-a"));
         ((int)other.Code).ShouldBe(403, other.Body.ToJsonString());
         other.Body["message"]!.GetValue<string>().ShouldContain("the agent of node-a may write the Lease colo-agent-node-a only");
@@ -139,18 +161,21 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         {
             ["metadata"] = new JsonObject
             {
-                ["ownerReferences"] = new JsonArray(new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["name"] = new string('x', 200), ["uid"] = "u" }),
+                ["ownerReferences"] = new JsonArray(
+                    new JsonObject { ["apiVersion"] = "v1", ["kind"] = "Node", ["name"] = new string('x', 200), ["uid"] = "u" }),
             },
         };
         KubeAnswer filled = await crd.Server.SendAsync(
-            HttpMethod.Patch, "/apis/coordination.k8s.io/v1/namespaces/colo-system/leases/colo-agent-node-a", owned, "application/merge-patch+json", Agent("node-a"));
+            HttpMethod.Patch, "/apis/coordination.k8s.io/v1/namespaces/colo-system/leases/colo-agent-node-a", owned,
+            "application/merge-patch+json", Agent("node-a"));
         ((int)filled.Code).ShouldBe(403, filled.Body.ToJsonString());
         filled.Body["message"]!.GetValue<string>().ShouldContain("no finalizers or owners");
 
         // A write to the leader's Lease would stop the leading operator.
         JsonObject take = new() { ["spec"] = new JsonObject { ["holderIdentity"] = "me" } };
         Task<KubeAnswer> Take(string name, KubeUser? user) => crd.Server.SendAsync(
-            HttpMethod.Patch, $"/apis/coordination.k8s.io/v1/namespaces/colo-system/leases/{name}", take, "application/merge-patch+json", user);
+            HttpMethod.Patch, $"/apis/coordination.k8s.io/v1/namespaces/colo-system/leases/{name}", take, "application/merge-patch+json",
+            user);
         (await Create("colo-operator", null)).IsSuccess.ShouldBeTrue();
         ((int)(await Take("colo-operator", Agent("node-a"))).Code).ShouldBe(403);
         ((int)(await Take("colo-agent-node-a", Agent(null))).Code).ShouldBe(403);
@@ -178,7 +203,8 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
             },
             user: user);
 
-        await Eventually.TrueAsync(async () => (await Request("colo.dev/agent", 1000, Agent("node-a"))).IsSuccess, "an agent requests its certificate");
+        await Eventually.TrueAsync(
+            async () => (await Request("colo.dev/agent", 1000, Agent("node-a"))).IsSuccess, "an agent requests its certificate");
 
         // Kubernetes does not limit the name of a request, and a list puts it into the URL of the next page.
         KubeAnswer longName = await Request("colo.dev/agent", 1000, Agent("node-a"), prefix: new string('r', 64));
@@ -186,7 +212,8 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
 
         foreach ((string signer, int length, string says) in new[]
         {
-            ("kubernetes.io/kube-apiserver-client", 1000, "of the signer colo.dev/agent only"), ("colo.dev/agent", 8193, "at most 8192 characters"),
+            ("kubernetes.io/kube-apiserver-client", 1000, "of the signer colo.dev/agent only"),
+            ("colo.dev/agent", 8193, "at most 8192 characters"),
         })
         {
             KubeAnswer refused = await Request(signer, length, Agent("node-a"));
@@ -211,7 +238,8 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
               names: {kind: {{kind}}, plural: {{plural}}}
               scope: {{scope}}
               versions:
-              - {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true} } }
+              - {name: v1, served: true, storage: true,
+                 schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true} } }
             """);
         await crd.Admin.OutputAsync("wait", "--for=condition=Established", $"crd/{plural}.{group}", "--timeout=60s");
     }
@@ -219,7 +247,13 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     private static KubeUser Agent(string? node) => KubeUser.ServiceAccount("colo-system", "colo-operator-agent", node);
 
     private static VolumeRecord TakenOver(VolumeRecord record) =>
-        record with { Term = record.Term + 1, Primary = record.Secondary, Secondary = record.Primary, SecondaryState = SecondaryState.Stale };
+        record with
+        {
+            Term = record.Term + 1,
+            Primary = record.Secondary,
+            Secondary = record.Primary,
+            SecondaryState = SecondaryState.Stale,
+        };
 
     private async Task<(string Space, string Uid)> NewVolumeAsync()
     {

@@ -41,7 +41,8 @@ public abstract class ChangeTests(CrdFixture crd)
     public async Task The_settings_of_a_volume_may_change_and_its_size_may_be_written_in_another_way()
     {
         (string space, KubeAnswer old) = await NewVolumeAsync("{'size': '1.5Gi'}", diskSize: "1536Mi");
-        KubeAnswer changed = await ChangeAsync(space, "{'size': 1610612736, 'checkpoint': {'interval': '1m'}, 'placement': {'primaryNode': 'node-b'}}");
+        KubeAnswer changed = await ChangeAsync(
+            space, "{'size': 1610612736, 'checkpoint': {'interval': '1m'}, 'placement': {'primaryNode': 'node-b'}}");
         changed.IsSuccess.ShouldBeTrue(changed.Body.ToJsonString());
         VolumeRules.Changes.ShouldAllBe(r => r.Holds(Spec(old), Spec(changed)));
     }
@@ -51,7 +52,8 @@ public abstract class ChangeTests(CrdFixture crd)
     {
         (string space, _) = await NewVolumeAsync("{'size': '10Ti'}", diskSize: null);
         (await ChangeAsync(space, "{'size': '10Gi'}")).IsSuccess.ShouldBeTrue();
-        (await crd.PatchAsync(space, "disk", """{"status": {"phase": "Pending", "currentPrimary": ""}}""", "/status")).IsSuccess.ShouldBeTrue();
+        (await crd.PatchAsync(space, "disk", """{"status": {"phase": "Pending", "currentPrimary": ""}}""", "/status")).IsSuccess
+            .ShouldBeTrue();
         (await ChangeAsync(space, "{'size': '1Gi'}")).IsSuccess.ShouldBeTrue();
 
         // From here on an agent may be making the disk.
@@ -84,7 +86,8 @@ public abstract class ChangeTests(CrdFixture crd)
         return (space, created);
     }
 
-    private Task<KubeAnswer> ChangeAsync(string space, string spec) => crd.PatchAsync(space, "disk", $"{{\"spec\": {spec.Replace('\'', '"')}}}");
+    private Task<KubeAnswer> ChangeAsync(string space, string spec) =>
+        crd.PatchAsync(space, "disk", $"{{\"spec\": {spec.Replace('\'', '"')}}}");
 
     private static ReplicatedVolumeSpec Spec(KubeAnswer answer) =>
         answer.Body.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions)!.Spec;

@@ -36,7 +36,8 @@ public abstract class CrdFixture : IAsyncLifetime
 
         // Refresh kubectl's discovery cache, which `kubectl explain` uses.
         await Eventually.TrueAsync(
-            async () => (await server.Admin.OutputAsync("api-resources", "--api-group=colo.dev", "-o", "name")).Contains("replicatedvolumes", StringComparison.Ordinal),
+            async () => (await server.Admin.OutputAsync("api-resources", "--api-group=colo.dev", "-o", "name"))
+                .Contains("replicatedvolumes", StringComparison.Ordinal),
             "the server lists the resource");
     }
 
@@ -77,7 +78,8 @@ public sealed class OldestKubernetes : CrdFixture
 
     public override Task<string> NewNamespaceAsync() => Kube.NewNamespaceAsync();
 
-    public override Task EnsureNamespaceAsync(string name) => Admin.ApplyAsync($"{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}");
+    public override Task EnsureNamespaceAsync(string name) =>
+        Admin.ApplyAsync($"{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}");
 
     public override ValueTask DisposeAsync() => Kube.DisposeAsync();
 

@@ -7,7 +7,8 @@ namespace Colo.Crd.Tests;
 public sealed class GeneratedFileTests
 {
     [Fact]
-    public void The_committed_CRD_is_up_to_date() => File.ReadAllText(CrdFixture.File).ShouldBe(ReplicatedVolumeCrd.ToYaml(), "run `make crds`");
+    public void The_committed_CRD_is_up_to_date() =>
+        File.ReadAllText(CrdFixture.File).ShouldBe(ReplicatedVolumeCrd.ToYaml(), "run `make crds`");
 
     [Fact]
     public void The_committed_field_reference_is_up_to_date() =>

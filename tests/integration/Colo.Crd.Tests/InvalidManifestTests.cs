@@ -17,21 +17,27 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': 4096.5}", "spec.size: Invalid value")]
     [InlineData("{'size': true}", "spec.size: Invalid value")]
     [InlineData("{'size': '99999999999999999999'}", "spec.size: Invalid value")]
-    [InlineData("{'size': '1Gi', 'mode': 'Fast'}", "spec.mode: Unsupported value: \"Fast\": supported values: \"HighAvailability\", \"MicroCheckpoint\", \"Colo\"")]
+    [InlineData(
+        "{'size': '1Gi', 'mode': 'Fast'}",
+        "spec.mode: Unsupported value: \"Fast\": supported values: \"HighAvailability\", \"MicroCheckpoint\", \"Colo\"")]
     [InlineData("{'size': '1Gi', 'mode': 'colo'}", "spec.mode: Unsupported value: \"colo\"")]
     [InlineData("{'size': '1Gi', 'mode': ''}", "spec.mode: Unsupported value: \"\"")]
     [InlineData("{'size': '1Gi', 'mode': 1}", "spec.mode: Invalid value")]
     [InlineData("{'size': '1Gi', 'storagePool': 'Fast Disks'}", "spec.storagePool: Invalid value: \"Fast Disks\"")]
     [InlineData("{'size': '1Gi', 'storagePool': ''}", "spec.storagePool: Invalid value: \"\"")]
-    [InlineData("{'size': '1Gi', 'storagePool': 'a0123456789012345678901234567890123456789012345678901234567890123'}", "spec.storagePool: ")]
+    [InlineData(
+        "{'size': '1Gi', 'storagePool': 'a0123456789012345678901234567890123456789012345678901234567890123'}", "spec.storagePool: ")]
     [InlineData("{'size': '1Gi', 'placement': 'node-a'}", "spec.placement: Invalid value: \"string\"")]
     [InlineData("{'size': '1Gi', 'placement': {'topologyKey': ''}}", "spec.placement.topologyKey: Invalid value: \"\"")]
     [InlineData("{'size': '1Gi', 'placement': {'topologyKey': 'no spaces'}}", "spec.placement.topologyKey: Invalid value: \"no spaces\"")]
-    [InlineData("{'size': '1Gi', 'placement': {'nodeSelector': {'disk': 1}}}", "spec.placement.nodeSelector.disk: Invalid value: \"integer\"")]
+    [InlineData(
+        "{'size': '1Gi', 'placement': {'nodeSelector': {'disk': 1}}}", "spec.placement.nodeSelector.disk: Invalid value: \"integer\"")]
     [InlineData("{'size': '1Gi', 'placement': {'nodeSelector': ['disk=ssd']}}", "spec.placement.nodeSelector: Invalid value: \"array\"")]
     [InlineData("{'size': '1Gi', 'placement': {'primaryNode': 'Node_A'}}", "spec.placement.primaryNode: Invalid value: \"Node_A\"")]
     [InlineData("{'size': '1Gi', 'placement': {'secondaryNode': 'node b'}}", "spec.placement.secondaryNode: Invalid value: \"node b\"")]
-    [InlineData("{'size': '1Gi', 'buffer': {'medium': 'Tape'}}", "spec.buffer.medium: Unsupported value: \"Tape\": supported values: \"Memory\", \"Disk\"")]
+    [InlineData(
+        "{'size': '1Gi', 'buffer': {'medium': 'Tape'}}",
+        "spec.buffer.medium: Unsupported value: \"Tape\": supported values: \"Memory\", \"Disk\"")]
     [InlineData("{'size': '1Gi', 'buffer': {'sizeLimit': 'half'}}", "spec.buffer.sizeLimit: Invalid value: \"half\"")]
     [InlineData("{'size': '1Gi', 'buffer': {'sizeLimit': -1}}", "spec.buffer.sizeLimit: Invalid value: -1")]
     [InlineData("{'size': '1Gi', 'buffer': {'onFull': 'Panic'}}", "spec.buffer.onFull: Unsupported value: \"Panic\"")]
@@ -41,7 +47,8 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '1d'}}", "spec.checkpoint.interval: Invalid value: \"1d\"")]
     [InlineData("{'size': '1Gi', 'checkpoint': {'quiesce': 'Sync'}}", "spec.checkpoint.quiesce: Unsupported value: \"Sync\"")]
     [InlineData("{'size': '1Gi', 'failover': {'policy': 'Sometimes'}}", "spec.failover.policy: Unsupported value: \"Sometimes\"")]
-    [InlineData("{'size': '1Gi', 'failover': {'recoveryPoint': 'Yesterday'}}", "spec.failover.recoveryPoint: Unsupported value: \"Yesterday\"")]
+    [InlineData(
+        "{'size': '1Gi', 'failover': {'recoveryPoint': 'Yesterday'}}", "spec.failover.recoveryPoint: Unsupported value: \"Yesterday\"")]
     [InlineData("{'size': '1Gi', 'failover': {'heartbeatTimeout': 'soon'}}", "spec.failover.heartbeatTimeout: Invalid value: \"soon\"")]
     [InlineData("{'size': '1Gi', 'failover': {'replaceAfter': 'soon'}}", "spec.failover.replaceAfter: Invalid value: \"soon\"")]
     [InlineData("{'size': '1Gi', 'resync': {'maxBytesPerSecond': -1}}", "spec.resync.maxBytesPerSecond: Invalid value: -1")]
@@ -73,7 +80,8 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     {
         JsonObject volume = Given.Volume("{}");
         volume.Remove("spec");
-        (await crd.CreateAsync("default", volume, dryRun: true)).Causes.ShouldContain(c => c.StartsWith("spec: Required value", StringComparison.Ordinal));
+        (await crd.CreateAsync("default", volume, dryRun: true)).Causes
+            .ShouldContain(c => c.StartsWith("spec: Required value", StringComparison.Ordinal));
     }
 
     /// <summary>A server without CEL accepts these manifests. The operator then finds the broken rule in C#.</summary>
@@ -85,7 +93,8 @@ public abstract class InvalidManifestTests(CrdFixture crd)
         if (crd.KnowsRules)
         {
             answer.IsSuccess.ShouldBeFalse();
-            answer.Causes.ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
+            answer.Causes
+                .ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
             answer.Causes.ShouldContain(c => c.StartsWith($"spec.{path}: ", StringComparison.Ordinal));
         }
         else

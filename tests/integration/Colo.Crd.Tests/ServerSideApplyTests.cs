@@ -22,8 +22,10 @@ public abstract class ServerSideApplyTests(CrdFixture crd)
         conflict.Error.ShouldContain("conflict with \"platform\"");
         conflict.Error.ShouldContain(".spec.failover.policy");
 
-        (await TryApplyAsync("team", space, "size: 1Gi, failover: {policy: Manual, heartbeatTimeout: 5s}", "--force-conflicts")).EnsureSuccess();
-        (await crd.Admin.JsonAsync("get", "rvol", "disk", "-n", space))["spec"]!["failover"]!["policy"]!.GetValue<string>().ShouldBe("Manual");
+        (await TryApplyAsync("team", space, "size: 1Gi, failover: {policy: Manual, heartbeatTimeout: 5s}", "--force-conflicts"))
+            .EnsureSuccess();
+        (await crd.Admin.JsonAsync("get", "rvol", "disk", "-n", space))["spec"]!["failover"]!["policy"]!.GetValue<string>()
+            .ShouldBe("Manual");
     }
 
     /// <summary>Current servers merge lists by these keys. Kubernetes 1.20 stores the keys but treats the list as atomic.</summary>
@@ -33,7 +35,8 @@ public abstract class ServerSideApplyTests(CrdFixture crd)
     public async Task Lists_of_the_status_declare_their_keys(string list, string key)
     {
         JsonNode installed = await crd.Admin.JsonAsync("get", "crd", "replicatedvolumes.colo.dev");
-        JsonNode schema = installed["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!["properties"]!["status"]!["properties"]![list]!;
+        JsonNode schema =
+            installed["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!["properties"]!["status"]!["properties"]![list]!;
         schema["x-kubernetes-list-type"]!.GetValue<string>().ShouldBe("map");
         schema["x-kubernetes-list-map-keys"]!.AsArray().ShouldHaveSingleItem()!.GetValue<string>().ShouldBe(key);
     }
@@ -41,6 +44,8 @@ public abstract class ServerSideApplyTests(CrdFixture crd)
     private async Task ApplyAsync(string manager, string space, string spec) => (await TryApplyAsync(manager, space, spec)).EnsureSuccess();
 
     private Task<ToolResult> TryApplyAsync(string manager, string space, string spec, params string[] more) => crd.Admin.RunWithInputAsync(
-        $$$"""{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: disk, namespace: {{{space}}}}, spec: {{{{spec}}}}}""",
+        $$$"""
+        {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: disk, namespace: {{{space}}}}, spec: {{{{spec}}}}}
+        """,
         ["apply", "--server-side", "--field-manager=" + manager, "-f", "-", .. more]);
 }

@@ -24,18 +24,42 @@ public abstract class StatusTests(CrdFixture crd)
         Initialized = true,
         Replicas =
         [
-            new() { Node = "node-a", PodIP = "10.0.0.1", Role = Role.Primary, State = "Running", Online = true, InSync = true, Term = 7, GenerationID = "g1", LastSeen = SomeTimeAgo },
+            new()
+            {
+                Node = "node-a",
+                PodIP = "10.0.0.1",
+                Role = Role.Primary,
+                State = "Running",
+                Online = true,
+                InSync = true,
+                Term = 7,
+                GenerationID = "g1",
+                LastSeen = SomeTimeAgo,
+            },
             new() { Node = "node-b", Role = Role.Secondary, State = "", Error = "" },
         ],
         Endpoint = new() { Unix = "/run/colo/sockets/u", Tcp = "10.0.0.1:9542", Uri = "nbd://10.0.0.1:9542/vms/disk" },
-        Checkpoint = new() { Sequence = 3, LastTime = SomeTimeAgo, LastPause = new Duration(TimeSpan.FromMilliseconds(1.25)), BufferedBytes = new ByteQuantity(12345) },
+        Checkpoint = new()
+        {
+            Sequence = 3,
+            LastTime = SomeTimeAgo,
+            LastPause = new Duration(TimeSpan.FromMilliseconds(1.25)),
+            BufferedBytes = new ByteQuantity(12345),
+        },
         Buffer = new() { Used = new ByteQuantity(12345), Limit = new ByteQuantity(long.MaxValue) },
         Resync = new() { Percent = 33.3, BytesRemaining = ByteQuantity.FromGibibytes(1), EstimatedFinish = SomeTimeAgo },
         LastRequest = new() { Verb = "switchover", Outcome = RequestOutcome.Refused, Message = "node-c holds no copy", Time = SomeTimeAgo },
         Errors = [new() { Node = "node-b", Number = 1, Name = "PrimaryWrite", Message = "" }],
         Conditions =
         [
-            new() { Type = ConditionType.Ready, Status = "True", Reason = "Served", LastTransitionTime = SomeTimeAgo, ObservedGeneration = 1 },
+            new()
+            {
+                Type = ConditionType.Ready,
+                Status = "True",
+                Reason = "Served",
+                LastTransitionTime = SomeTimeAgo,
+                ObservedGeneration = 1,
+            },
             new() { Type = ConditionType.Degraded, Status = "Unknown", Reason = "NotSeen" },
         ],
         ObservedGeneration = 1,
@@ -58,7 +82,8 @@ public abstract class StatusTests(CrdFixture crd)
         (Generation(after) - Generation(before)).ShouldBe(1, "only a change of the spec is a generation");
         JsonNode.DeepEquals(after.Body["status"], JsonSerializer.SerializeToNode(Full, VolumeDocument.JsonOptions))
             .ShouldBeTrue(after.Body["status"]!.ToJsonString());
-        VolumeDocument.ToJson(after.Body.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions)!.Status).ShouldBe(VolumeDocument.ToJson(Full));
+        VolumeDocument.ToJson(after.Body.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions)!.Status)
+            .ShouldBe(VolumeDocument.ToJson(Full));
     }
 
     [Fact]
@@ -125,7 +150,8 @@ public abstract class StatusTests(CrdFixture crd)
         answer.IsSuccess.ShouldBeFalse();
 
         // Current servers also name the index in the list.
-        answer.Causes.ShouldContain(c => c.Replace("[0]", "", StringComparison.Ordinal).StartsWith(says, StringComparison.Ordinal), answer.Body.ToJsonString());
+        answer.Causes.ShouldContain(
+            c => c.Replace("[0]", "", StringComparison.Ordinal).StartsWith(says, StringComparison.Ordinal), answer.Body.ToJsonString());
     }
 
     private async Task<string> NewVolumeAsync()
@@ -136,7 +162,9 @@ public abstract class StatusTests(CrdFixture crd)
     }
 
     private Task<KubeAnswer> WriteStatusAsync(string space, ReplicatedVolumeStatus status) =>
-        crd.PatchAsync(space, "disk", new JsonObject { ["status"] = JsonSerializer.SerializeToNode(status, VolumeDocument.JsonOptions) }.ToJsonString(), "/status");
+        crd.PatchAsync(
+            space, "disk",
+            new JsonObject { ["status"] = JsonSerializer.SerializeToNode(status, VolumeDocument.JsonOptions) }.ToJsonString(), "/status");
 
     private Task WriteConditionAsync(string space, string holds) =>
         WriteStatusAsync(space, Full with { Conditions = [new() { Type = ConditionType.Protected, Status = holds, Reason = "Test" }] });

@@ -47,9 +47,11 @@ public abstract class ValidManifestTests(CrdFixture crd)
     public async Task A_null_field_counts_as_absent()
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume(
-            "{'size': '1Gi', 'mode': null, 'buffer': null, 'failover': {'recoveryPoint': null, 'policy': null}, 'source': {'url': null}}"), dryRun: true);
+            "{'size': '1Gi', 'mode': null, 'buffer': null, 'failover': {'recoveryPoint': null, 'policy': null}, 'source': {'url': null}}"),
+            dryRun: true);
         answer.IsSuccess.ShouldBeTrue(answer.Body.ToJsonString());
-        VolumeDocument.ToJson(Read(answer.Body).Spec).ShouldBe(VolumeDocument.ToJson(new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) }));
+        VolumeDocument.ToJson(Read(answer.Body).Spec)
+            .ShouldBe(VolumeDocument.ToJson(new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) }));
     }
 
     [Fact]
@@ -84,7 +86,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '0'}}")]
     [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '99999.999999h9999999m999999999s999999999999ms'}}")]
     [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '99999h99999h99999h99999h'}}")]
-    [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '0.000001ms'}}", "checkpoint.interval")] // the classes know no time below 100 ns, and read 0
+    [InlineData("{'size': '1Gi', 'checkpoint': {'interval': '0.000001ms'}}", "checkpoint.interval")] // below 100 ns, so it reads as 0
     [InlineData("{'size': '1Gi', 'resync': {'maxBytesPerSecond': 9223372036854775807}}")]
     [InlineData("{'size': '1Gi', 'placement': {'nodeSelector': {'a': ''}, 'primaryNode': 'node-1.example.com'}}")]
     public async Task The_classes_can_read_every_value_that_the_schema_accepts(string spec, string? onlyTheServerRefuses = null)

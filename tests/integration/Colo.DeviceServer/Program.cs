@@ -5,8 +5,8 @@ using Colo.Linux;
 using Colo.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
 
-// colo-device-server DIRECTORY KEEPER FILE [stuck]: serves a raw file as the block device DIRECTORY/disk, until a line comes from the standard input, or it is
-// killed. If it is stuck, no write ends.
+// colo-device-server DIRECTORY KEEPER FILE [stuck]: serves a raw file as the block device DIRECTORY/disk, until a line comes from the
+// standard input, or it is killed. If it is stuck, no write ends.
 // colo-device-server silent: opens a file that it serves itself, and never answers.
 if (args is ["silent"])
 {

@@ -48,7 +48,18 @@ internal sealed class AnsweringOperator(KubeApiServer server, string @namespace,
 
     public Task RemoveAsync(string verb) => volumes.MergePatchAsync(
         key,
-        new JsonObject { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [$"colo.dev/{verb}"] = null, ["colo.dev/accept-data-loss"] = null, ["colo.dev/recovery-point"] = null } } },
+        new JsonObject
+        {
+            ["metadata"] = new JsonObject
+            {
+                ["annotations"] = new JsonObject
+                {
+                    [$"colo.dev/{verb}"] = null,
+                    ["colo.dev/accept-data-loss"] = null,
+                    ["colo.dev/recovery-point"] = null,
+                },
+            },
+        },
         subresource: null,
         CancellationToken.None);
 }

@@ -29,7 +29,8 @@ public sealed class ColoCluster : IAsyncLifetime
     /// <summary>Installs the CRD without CEL rules, which this API server does not support.</summary>
     internal static async Task InstallCrdAsync(KubeApiServer server)
     {
-        await server.Admin.OutputAsync("apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
+        await server.Admin.OutputAsync(
+            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
         await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev");
     }
 
@@ -54,13 +55,16 @@ public sealed class ColoCluster : IAsyncLifetime
         return uid;
     }
 
-    internal Task<string> CreateVolumeAsync(string @namespace, string name, JsonObject? status = null) => CreateVolumeAsync(Server, @namespace, name, status);
+    internal Task<string> CreateVolumeAsync(string @namespace, string name, JsonObject? status = null) =>
+        CreateVolumeAsync(Server, @namespace, name, status);
 
     internal static Task PatchStatusAsync(KubeApiServer server, string @namespace, string name, JsonObject status) =>
-        Volumes(server).MergePatchAsync(new ObjectKey(@namespace, name), new JsonObject { ["status"] = status }, "status", CancellationToken.None);
+        Volumes(server).MergePatchAsync(
+            new ObjectKey(@namespace, name), new JsonObject { ["status"] = status }, "status", CancellationToken.None);
 
     internal async Task<JsonNode> AnnotationsAsync(string @namespace, string name) =>
-        (await Volumes(Server).GetAsync(new ObjectKey(@namespace, name), CancellationToken.None)).Value["metadata"]!["annotations"] ?? new JsonObject();
+        (await Volumes(Server).GetAsync(new ObjectKey(@namespace, name), CancellationToken.None)).Value["metadata"]!["annotations"]
+            ?? new JsonObject();
 
     internal Task AnnotateAsync(string @namespace, string name, string key, string? value) => Volumes(Server).MergePatchAsync(
         new ObjectKey(@namespace, name),
@@ -78,7 +82,8 @@ public sealed class ColoCluster : IAsyncLifetime
         ["currentSecondary"] = secondary,
         ["secondaryState"] = "InSync",
         ["replicas"] = new JsonArray(Replica(primary, "Primary", term), Replica(secondary, "Secondary", term)),
-        ["checkpoint"] = new JsonObject { ["sequence"] = 12, ["lastTime"] = Time(DateTimeOffset.UtcNow.AddSeconds(-40)), ["bufferedBytes"] = "0" },
+        ["checkpoint"] =
+            new JsonObject { ["sequence"] = 12, ["lastTime"] = Time(DateTimeOffset.UtcNow.AddSeconds(-40)), ["bufferedBytes"] = "0" },
         ["endpoint"] = new JsonObject { ["unix"] = "/run/colo/sockets/db.sock", ["tcp"] = $"{primary}:9542" },
     };
 
@@ -96,7 +101,8 @@ public sealed class ColoCluster : IAsyncLifetime
     };
 
     /// <summary>An Event about a volume, as the operator writes them.</summary>
-    internal async Task AddEventAsync(string @namespace, string volume, string uid, string reason, string message, TimeSpan age, int count = 1, string type = "Normal")
+    internal async Task AddEventAsync(
+        string @namespace, string volume, string uid, string reason, string message, TimeSpan age, int count = 1, string type = "Normal")
     {
         DateTimeOffset last = DateTimeOffset.UtcNow - age;
         JsonObject happened = new()

@@ -11,7 +11,8 @@ public sealed class EventsTests(ColoCluster cluster)
         string uid = await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
         await cluster.AddEventAsync(coloctl.Namespace, "db", uid, "Protected", "node-b is in sync", TimeSpan.FromSeconds(30));
         await cluster.AddEventAsync(coloctl.Namespace, "db", uid, "Provisioned", "two replicas", TimeSpan.FromHours(2));
-        await cluster.AddEventAsync(coloctl.Namespace, "web", "other", "BufferPressure", "80 % full", TimeSpan.FromMinutes(5), count: 4, type: "Warning");
+        await cluster.AddEventAsync(
+            coloctl.Namespace, "web", "other", "BufferPressure", "80 % full", TimeSpan.FromMinutes(5), count: 4, type: "Warning");
 
         string[] all = (await coloctl.RunAsync("events")).EnsureSuccess().Split('\n', StringSplitOptions.RemoveEmptyEntries);
         string[] one = (await coloctl.RunAsync("events", "db")).EnsureSuccess().Split('\n', StringSplitOptions.RemoveEmptyEntries);

@@ -26,7 +26,8 @@ public sealed class FaultTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(there.Namespace, "only-there");
 
         ShouldBe(await here.RunAsync("switchover", "only-there"), 2,
-            $"coloctl: no volume 'only-there' in namespace '{here.Namespace}'; there is one in namespace {there.Namespace} (-n {there.Namespace})");
+            $"coloctl: no volume 'only-there' in namespace '{here.Namespace}'; "
+            + $"there is one in namespace {there.Namespace} (-n {there.Namespace})");
         (await here.RunAsync("status", "only-there", "-A")).EnsureSuccess().ShouldContain($"{there.Namespace}/only-there");
     }
 
@@ -40,7 +41,9 @@ public sealed class FaultTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(two.Namespace, "twice");
         string names = string.Join(", ", new[] { one.Namespace, two.Namespace }.Order(StringComparer.Ordinal));
 
-        ShouldBe(await here.RunAsync("status", "twice", "-A"), 2, $"coloctl: there are volumes named 'twice' in the namespaces {names}: choose one with -n");
+        ShouldBe(
+            await here.RunAsync("status", "twice", "-A"), 2,
+            $"coloctl: there are volumes named 'twice' in the namespaces {names}: choose one with -n");
         ShouldBe(await here.RunAsync("checkpoint", "twice"), 2,
             $"coloctl: no volume 'twice' in namespace '{here.Namespace}'; it exists in the namespaces {names}: choose one with -n");
         (await here.RunAsync("status", "-A", "-n", "x")).Error.ShouldContain("exclude each other");
@@ -53,13 +56,17 @@ public sealed class FaultTests(ColoCluster cluster)
         Coloctl nobody = new(await cluster.Server.KubeconfigForUserAsync("nobody-in-particular"), @namespace);
 
         ShouldBe(await nobody.RunAsync("status"), 1,
-            $"coloctl: no access: User \"nobody-in-particular\" cannot list resource \"replicatedvolumes\" in API group \"colo.dev\" in the namespace \"{@namespace}\"");
+            "coloctl: no access: User \"nobody-in-particular\" cannot list resource \"replicatedvolumes\" in API group \"colo.dev\" in "
+            + $"the namespace \"{@namespace}\"");
         ShouldBe(await nobody.RunAsync("status", "-A"), 1,
-            "coloctl: no access: User \"nobody-in-particular\" cannot list resource \"replicatedvolumes\" in API group \"colo.dev\" at the cluster scope");
+            "coloctl: no access: User \"nobody-in-particular\" cannot list resource \"replicatedvolumes\" in API group \"colo.dev\" at the "
+            + "cluster scope");
         ShouldBe(await nobody.RunAsync("checkpoint", "db"), 1,
-            $"coloctl: no access: User \"nobody-in-particular\" cannot get resource \"replicatedvolumes\" in API group \"colo.dev\" in the namespace \"{@namespace}\"");
+            "coloctl: no access: User \"nobody-in-particular\" cannot get resource \"replicatedvolumes\" in API group \"colo.dev\" in the "
+            + $"namespace \"{@namespace}\"");
         ShouldBe(await nobody.RunAsync("events"), 1,
-            $"coloctl: no access: User \"nobody-in-particular\" cannot list resource \"events\" in API group \"\" in the namespace \"{@namespace}\"");
+            "coloctl: no access: "
+            + $"User \"nobody-in-particular\" cannot list resource \"events\" in API group \"\" in the namespace \"{@namespace}\"");
     }
 
     [Fact]
@@ -67,12 +74,14 @@ public sealed class FaultTests(ColoCluster cluster)
     {
         string @namespace = await cluster.NewNamespaceAsync();
         await cluster.CreateVolumeAsync(@namespace, "db");
-        Coloctl reader = await cluster.UserAsync("reader", @namespace, "[{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [get, list, watch]}]");
+        Coloctl reader = await cluster.UserAsync(
+            "reader", @namespace, "[{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [get, list, watch]}]");
 
         (await reader.RunAsync("status")).EnsureSuccess().ShouldContain("db");
         (await reader.RunAsync("status", "db")).EnsureSuccess().ShouldContain("Events are not shown: no access");
         ShouldBe(await reader.RunAsync("checkpoint", "db"), 1,
-            $"coloctl: no access: User \"reader\" cannot patch resource \"replicatedvolumes\" in API group \"colo.dev\" in the namespace \"{@namespace}\"");
+            "coloctl: no access: User \"reader\" cannot patch resource \"replicatedvolumes\" in API group \"colo.dev\" in the namespace "
+            + $"\"{@namespace}\"");
         ShouldBe(await reader.RunAsync("status", "bd"), 2, $"coloctl: no volume 'bd' in namespace '{@namespace}'; there are: db");
     }
 
@@ -83,7 +92,8 @@ public sealed class FaultTests(ColoCluster cluster)
     {
         string @namespace = await cluster.NewNamespaceAsync();
         await cluster.CreateVolumeAsync(@namespace, "db");
-        Coloctl editor = await cluster.UserAsync(user, @namespace, $"[{{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [{verbs}]}}]");
+        Coloctl editor = await cluster.UserAsync(
+            user, @namespace, $"[{{apiGroups: [colo.dev], resources: [replicatedvolumes], verbs: [{verbs}]}}]");
 
         Task<ToolResult> asking = editor.RunAsync("checkpoint", "db");
         await new AnsweringOperator(cluster.Server, @namespace, "db").AnswerAsync("checkpoint", "Fulfilled", "checkpoint 13");
@@ -100,7 +110,8 @@ public sealed class FaultTests(ColoCluster cluster)
         using TempDirectory directory = new();
         string text = await File.ReadAllTextAsync(cluster.Server.AdminKubeconfig);
         string dead = directory.File("dead");
-        await File.WriteAllTextAsync(dead, text.Replace(cluster.Server.Address.GetLeftPart(UriPartial.Authority), "https://127.0.0.1:1", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(
+            dead, text.Replace(cluster.Server.Address.GetLeftPart(UriPartial.Authority), "https://127.0.0.1:1", StringComparison.Ordinal));
 
         ShouldBe(await new Coloctl(dead, "default").RunAsync("status"), 4,
             "coloctl: the cluster at https://127.0.0.1:1 (context 'test') cannot be reached: Connection refused");
@@ -113,15 +124,23 @@ public sealed class FaultTests(ColoCluster cluster)
         string text = await File.ReadAllTextAsync(cluster.Server.AdminKubeconfig);
         string stranger = directory.File("stranger");
         await File.WriteAllTextAsync(stranger, System.Text.RegularExpressions.Regex.Replace(
-            text, "user: \\{ client.*\\}", "user: {token: wrong} }", System.Text.RegularExpressions.RegexOptions.None, TimeSpan.FromSeconds(1)).Replace("} } }]\ncontexts", "} }]\ncontexts", StringComparison.Ordinal));
+            text, "user: \\{ client.*\\}", "user: {token: wrong} }", System.Text.RegularExpressions.RegexOptions.None,
+            TimeSpan.FromSeconds(1)).Replace("} } }]\ncontexts", "} }]\ncontexts", StringComparison.Ordinal));
         string garbage = directory.File("garbage");
         await File.WriteAllTextAsync(garbage, "{{{ nonsense");
 
         ToolResult unknown = await new Coloctl(stranger, "default").RunAsync("status");
-        ShouldBe(unknown, 1, $"coloctl: the cluster at {cluster.Server.Address.GetLeftPart(UriPartial.Authority)} (context 'test') does not accept the credentials of context 'test'");
-        ShouldBe(await new Coloctl(directory.File("none"), "default").RunAsync("status"), 2, $"coloctl: the kubeconfig cannot be used: there is no {directory.File("none")}");
+        ShouldBe(
+            unknown, 1,
+            $"coloctl: the cluster at {cluster.Server.Address.GetLeftPart(UriPartial.Authority)} (context 'test') does not accept the "
+            + "credentials of context 'test'");
+        ShouldBe(
+            await new Coloctl(directory.File("none"), "default").RunAsync("status"), 2,
+            $"coloctl: the kubeconfig cannot be used: there is no {directory.File("none")}");
         ShouldBe(await new Coloctl(garbage, "default").RunAsync("status"), 2, "coloctl: the kubeconfig cannot be used: ");
-        ShouldBe(await new Coloctl(cluster.Server.AdminKubeconfig, "default").RunAsync("status", "--context", "nowhere"), 2, "coloctl: the kubeconfig cannot be used: ");
+        ShouldBe(
+            await new Coloctl(cluster.Server.AdminKubeconfig, "default").RunAsync("status", "--context", "nowhere"), 2,
+            "coloctl: the kubeconfig cannot be used: ");
     }
 
     [Fact]
@@ -133,9 +152,12 @@ public sealed class FaultTests(ColoCluster cluster)
         string text = await File.ReadAllTextAsync(cluster.Server.AdminKubeconfig);
         string other = directory.File("other");
         await File.WriteAllTextAsync(other, text.Replace("name: test,", "name: other,", StringComparison.Ordinal)
-            .Replace("cluster: test, user: test, namespace: default", $"cluster: other, user: other, namespace: {coloctl.Namespace}", StringComparison.Ordinal));
+            .Replace(
+                "cluster: test, user: test, namespace: default", $"cluster: other, user: other, namespace: {coloctl.Namespace}",
+                StringComparison.Ordinal));
 
-        await using RunningTool tool = RunningTool.Start(Coloctl.Program, ["status", "--context", "other"], new Dictionary<string, string>(StringComparer.Ordinal)
+        await using RunningTool tool = RunningTool.Start(
+            Coloctl.Program, ["status", "--context", "other"], new Dictionary<string, string>(StringComparer.Ordinal)
         {
             ["KUBECONFIG"] = $"{cluster.Server.AdminKubeconfig}:{directory.File("absent")}:{other}",
         });

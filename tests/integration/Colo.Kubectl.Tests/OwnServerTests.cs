@@ -56,7 +56,8 @@ public sealed class OwnServerTests
 
         ToolResult none = await coloctl.RunAsync("checkpoint", "db", "--timeout", "1s");
         none.ExitCode.ShouldBe(4);
-        none.Error.ShouldContain("checkpoint of default/db: no outcome within 1s; no operator runs in this cluster (there is no Lease colo-operator)");
+        none.Error.ShouldContain(
+            "checkpoint of default/db: no outcome within 1s; no operator runs in this cluster (there is no Lease colo-operator)");
         none.Error.ShouldContain("To cancel it: kubectl annotate -n default replicatedvolume db colo.dev/checkpoint-");
 
         await RenewAsync(server, second: 1);
@@ -85,6 +86,7 @@ public sealed class OwnServerTests
         apiVersion: coordination.k8s.io/v1
         kind: Lease
         metadata: {name: colo-operator, namespace: colo-system}
-        spec: {holderIdentity: operator-1, leaseDurationSeconds: {{leaseSeconds}}, renewTime: "2024-05-01T12:{{second / 60:00}}:{{second % 60:00}}.000000Z"}
+        spec: {holderIdentity: operator-1, leaseDurationSeconds: {{leaseSeconds}},
+          renewTime: "2024-05-01T12:{{second / 60:00}}:{{second % 60:00}}.000000Z"}
         """);
 }

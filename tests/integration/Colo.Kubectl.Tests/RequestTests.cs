@@ -55,12 +55,20 @@ public sealed class RequestTests(ColoCluster cluster)
         AnsweringOperator answering = new(cluster.Server, coloctl.Namespace, "db");
 
         await using RunningTool asking = coloctl.Start([], "switchover", "db");
-        await answering.AnswerAsync("switchover", "Accepted", "node-b is being promoted", new JsonObject { ["phase"] = "FailingOver", ["message"] = "on the way" });
-        await Eventually.TrueAsync(() => asking.Error.Contains("db: FailingOver: on the way", StringComparison.Ordinal), "the phase is told");
+        await answering.AnswerAsync(
+            "switchover", "Accepted", "node-b is being promoted", new JsonObject { ["phase"] = "FailingOver", ["message"] = "on the way" });
+        await Eventually.TrueAsync(
+            () => asking.Error.Contains("db: FailingOver: on the way", StringComparison.Ordinal), "the phase is told");
         asking.Process.HasExited.ShouldBeFalse();
         await ColoCluster.PatchStatusAsync(cluster.Server, coloctl.Namespace, "db", new JsonObject
         {
-            ["lastRequest"] = new JsonObject { ["verb"] = "switchover", ["outcome"] = "Fulfilled", ["message"] = "node-b is primary", ["time"] = ColoCluster.Time(DateTimeOffset.UtcNow) },
+            ["lastRequest"] = new JsonObject
+            {
+                ["verb"] = "switchover",
+                ["outcome"] = "Fulfilled",
+                ["message"] = "node-b is primary",
+                ["time"] = ColoCluster.Time(DateTimeOffset.UtcNow),
+            },
         });
 
         ToolResult result = await asking.WaitAsync();
@@ -73,7 +81,13 @@ public sealed class RequestTests(ColoCluster cluster)
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         JsonObject status = ColoCluster.Protected();
-        status["lastRequest"] = new JsonObject { ["verb"] = "checkpoint", ["outcome"] = "Fulfilled", ["message"] = "an earlier one", ["time"] = "2024-05-01T12:00:00Z" };
+        status["lastRequest"] = new JsonObject
+        {
+            ["verb"] = "checkpoint",
+            ["outcome"] = "Fulfilled",
+            ["message"] = "an earlier one",
+            ["time"] = "2024-05-01T12:00:00Z",
+        };
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db", status);
         AnsweringOperator answering = new(cluster.Server, coloctl.Namespace, "db");
 
@@ -93,7 +107,8 @@ public sealed class RequestTests(ColoCluster cluster)
         string uid = await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
 
         ToolResult halfForced = await coloctl.RunAsync("failover", "db", "--force");
-        ToolResult wrong = await coloctl.RunAsync("failover", "db", "--force", "--accept-data-loss", "00000000-0000-0000-0000-000000000000");
+        ToolResult wrong = await coloctl.RunAsync(
+            "failover", "db", "--force", "--accept-data-loss", "00000000-0000-0000-0000-000000000000");
         JsonNode untouched = await cluster.AnnotationsAsync(coloctl.Namespace, "db");
 
         halfForced.ExitCode.ShouldBe(2);
@@ -104,7 +119,8 @@ public sealed class RequestTests(ColoCluster cluster)
         untouched["colo.dev/failover"].ShouldBeNull();
 
         Task<ToolResult> asking = coloctl.RunAsync("failover", "db", "--force", "--accept-data-loss", uid);
-        JsonObject annotations = await new AnsweringOperator(cluster.Server, coloctl.Namespace, "db").AnswerAsync("failover", "Fulfilled", "node-b is primary");
+        JsonObject annotations = await new AnsweringOperator(cluster.Server, coloctl.Namespace, "db").AnswerAsync(
+            "failover", "Fulfilled", "node-b is primary");
         (await asking).ExitCode.ShouldBe(0);
         annotations["colo.dev/failover"]!.GetValue<string>().ShouldBe("3");
         annotations["colo.dev/accept-data-loss"]!.GetValue<string>().ShouldBe(uid);

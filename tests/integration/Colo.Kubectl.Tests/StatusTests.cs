@@ -26,7 +26,8 @@ public sealed class StatusTests(ColoCluster cluster)
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
 
-        (await coloctl.ByKubectlAsync("colo", "failover", "--help")).EnsureSuccess().ShouldContain("kubectl colo failover <volume> [options]");
+        (await coloctl.ByKubectlAsync("colo", "failover", "--help")).EnsureSuccess()
+            .ShouldContain("kubectl colo failover <volume> [options]");
         (await coloctl.RunAsync("failover", "--help")).EnsureSuccess().ShouldContain("coloctl failover <volume> [options]");
         ToolResult wrong = await coloctl.ByKubectlAsync("colo", "bogus");
         wrong.ExitCode.ShouldBe(2);
@@ -75,7 +76,13 @@ public sealed class StatusTests(ColoCluster cluster)
         Coloctl coloctl = await cluster.AsAdminAsync();
         JsonObject status = ColoCluster.Protected();
         status["resync"] = new JsonObject { ["percent"] = 42.5, ["bytesRemaining"] = "120Mi" };
-        status["lastRequest"] = new JsonObject { ["verb"] = "switchover", ["outcome"] = "Refused", ["message"] = "node-z is no node", ["time"] = "2024-05-01T12:00:00Z" };
+        status["lastRequest"] = new JsonObject
+        {
+            ["verb"] = "switchover",
+            ["outcome"] = "Refused",
+            ["message"] = "node-z is no node",
+            ["time"] = "2024-05-01T12:00:00Z",
+        };
         status["conditions"] = new JsonArray(new JsonObject
         {
             ["type"] = "Ready",
@@ -86,7 +93,8 @@ public sealed class StatusTests(ColoCluster cluster)
         });
         string uid = await cluster.CreateVolumeAsync(coloctl.Namespace, "db", status);
         await cluster.AddEventAsync(coloctl.Namespace, "db", uid, "SwitchedOver", "node-a is primary", TimeSpan.FromMinutes(3), count: 2);
-        await cluster.AddEventAsync(coloctl.Namespace, "db", "another-uid", "Provisioned", "of an earlier volume of that name", TimeSpan.FromMinutes(9));
+        await cluster.AddEventAsync(
+            coloctl.Namespace, "db", "another-uid", "Provisioned", "of an earlier volume of that name", TimeSpan.FromMinutes(9));
 
         string text = (await coloctl.RunAsync("status", "db")).EnsureSuccess();
         string wide = (await coloctl.RunAsync("status", "db", "-o", "wide")).EnsureSuccess();

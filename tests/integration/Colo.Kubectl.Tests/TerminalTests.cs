@@ -16,7 +16,8 @@ public sealed class TerminalTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
 
         string terminal = (await Pty.RunAsync(coloctl.CommandLine("status db"))).EnsureSuccess();
-        string pipe = (await coloctl.RunWithAsync(new(StringComparer.Ordinal) { ["TERM"] = "xterm-256color", ["GITHUB_ACTIONS"] = "true" }, "status", "db")).EnsureSuccess();
+        string pipe = (await coloctl.RunWithAsync(new(StringComparer.Ordinal) { ["TERM"] = "xterm-256color", ["GITHUB_ACTIONS"] = "true" },
+            "status", "db")).EnsureSuccess();
 
         terminal.ShouldContain($"{Green}Protected");
         pipe.ShouldContain("Protected");
@@ -31,7 +32,8 @@ public sealed class TerminalTests(ColoCluster cluster)
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
 
-        string terminal = (await Pty.RunAsync(coloctl.CommandLine("status db"), new Dictionary<string, string>(StringComparer.Ordinal) { [variable] = value })).EnsureSuccess();
+        string terminal = (await Pty.RunAsync(coloctl.CommandLine("status db"),
+            new Dictionary<string, string>(StringComparer.Ordinal) { [variable] = value })).EnsureSuccess();
 
         terminal.ShouldContain(shown);
         terminal.ShouldNotContain("38;5;");
@@ -52,7 +54,8 @@ public sealed class TerminalTests(ColoCluster cluster)
         ToolResult ended = await terminal.WaitAsync();
 
         ended.ExitCode.ShouldBe(0, ended.Output + ended.Error);
-        ended.Output.IndexOf(SecondScreen, StringComparison.Ordinal).ShouldBeLessThan(ended.Output.IndexOf("Protected", StringComparison.Ordinal));
+        ended.Output.IndexOf(SecondScreen, StringComparison.Ordinal)
+            .ShouldBeLessThan(ended.Output.IndexOf("Protected", StringComparison.Ordinal));
         ended.Output.ShouldContain("\e[H");
         string afterwards = ended.Output[ended.Output.IndexOf(FirstScreen, StringComparison.Ordinal)..];
         afterwards.ShouldContain("node-a is in sync");
@@ -65,11 +68,13 @@ public sealed class TerminalTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
         await using RunningTool terminal = Pty.Start(coloctl.CommandLine("status db --watch"), rows: 10);
 
-        await Eventually.TrueAsync(() => terminal.Output.Contains("more lines: the window is too short", StringComparison.Ordinal), "the frame is cut");
+        await Eventually.TrueAsync(
+            () => terminal.Output.Contains("more lines: the window is too short", StringComparison.Ordinal), "the frame is cut");
 
         await Eventually.TrueAsync(() => terminal.Output.Contains("\e[J", StringComparison.Ordinal), "the frame has ended");
         string frame = terminal.Output[terminal.Output.IndexOf("\e[H", StringComparison.Ordinal)..];
-        frame[..frame.IndexOf("\e[J", StringComparison.Ordinal)].Split("\e[K").Length.ShouldBe(11, "ten lines, each cleared behind its end");
+        frame[..frame.IndexOf("\e[J", StringComparison.Ordinal)].Split("\e[K").Length
+            .ShouldBe(11, "ten lines, each cleared behind its end");
         await Pty.PressCtrlCAsync(terminal);
         (await terminal.WaitAsync()).ExitCode.ShouldBe(0);
     }

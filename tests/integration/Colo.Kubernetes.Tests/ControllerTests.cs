@@ -6,7 +6,8 @@ namespace Colo.Kubernetes.Tests;
 
 public sealed class ControllerTests
 {
-    private static readonly WorkQueueOptions Fast = new() { BaseDelay = TimeSpan.FromMilliseconds(1), MaxDelay = TimeSpan.FromMilliseconds(20) };
+    private static readonly WorkQueueOptions Fast =
+        new() { BaseDelay = TimeSpan.FromMilliseconds(1), MaxDelay = TimeSpan.FromMilliseconds(20) };
 
     [Fact]
     public async Task An_object_is_never_worked_on_twice_at_the_same_time_and_none_is_forgotten()
@@ -38,7 +39,8 @@ public sealed class ControllerTests
                     queue.Add(new ObjectKey("ns", $"key-{i % 17}"));
                     return ValueTask.CompletedTask;
                 });
-                await Eventually.TrueAsync(() => queue.Depth == 0 && active.Values.All(n => n == 0) && runs.Count == 17, "all is worked off");
+                await Eventually.TrueAsync(
+                    () => queue.Depth == 0 && active.Values.All(n => n == 0) && runs.Count == 17, "all is worked off");
             });
         overlaps.ShouldBe(0);
     }

@@ -35,7 +35,8 @@ public sealed class FinalizerPatcherTests : IDisposable
         (await patcher.AddAsync(seen, Ours, default))!.Metadata.Finalizers.ShouldBe([.. foreign, Ours], "from a stale object too");
         Resource<Widget>? removed = await patcher.RemoveAsync(seen, one => one == Ours, default);
         (removed!.Metadata.Finalizers ?? []).ShouldBe(foreign);
-        (await patcher.RemoveAsync(added, one => one == Ours, default))!.ResourceVersion.ShouldBe(removed.ResourceVersion, "there is nothing to remove");
+        (await patcher.RemoveAsync(added, one => one == Ours, default))!.ResourceVersion
+            .ShouldBe(removed.ResourceVersion, "there is nothing to remove");
     }
 
     [Fact]

@@ -45,7 +45,8 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "the list after the expiry is delivered");
         following.Names.ShouldBe(["comes", "returns", "stays"]);
         Changes(following, "goes").ShouldBe(["+goes", "-goes"]);
-        Changes(following, "returns").ShouldBe(["+returns", "-returns", "+returns"], "another object of that name is no change of the former");
+        Changes(following, "returns")
+            .ShouldBe(["+returns", "-returns", "+returns"], "another object of that name is no change of the former");
         Changes(following, "stays").ShouldBe(["+stays"]);
         following.Informer.Get(former.Key)!.Uid.ShouldNotBe(former.Uid);
         following.Informer.Requests.Lists.ShouldBe(2);

@@ -111,7 +111,8 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         string[] large = [.. Enumerable.Range(0, 40).Select(i => $"large-{i:00}")];
         await Parallel.ForEachAsync(large, async (name, token) => await maps.CreateAsync(ns, Cluster.ConfigMap(name, megabyte), token));
         Informer<V1ConfigMap> informer = new(
-            client, ResourceTypes.ConfigMaps with { MaxObjectBytes = 4096 }, new InformerOptions { Namespace = ns }, TimeProvider.System, NullLogger.Instance);
+            client, ResourceTypes.ConfigMaps with { MaxObjectBytes = 4096 }, new InformerOptions { Namespace = ns }, TimeProvider.System,
+            NullLogger.Instance);
         List<UnreadableObject> unreadable = [];
         informer.Unreadable += unreadable.Add;
         using CancellationTokenSource stop = new();
@@ -133,7 +134,8 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         ResourceClient<V1Lease> leases = new(client, ResourceTypes.Leases);
         foreach (string name in new[] { "time", "managed-time", "deep", "sound" })
         {
-            JsonObject lease = new() { ["apiVersion"] = "coordination.k8s.io/v1", ["kind"] = "Lease", ["metadata"] = new JsonObject { ["name"] = name } };
+            JsonObject lease =
+                new() { ["apiVersion"] = "coordination.k8s.io/v1", ["kind"] = "Lease", ["metadata"] = new JsonObject { ["name"] = name } };
             await leases.CreateAsync(ns, lease, default);
         }
 
@@ -141,7 +143,8 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         await ManageAsync("managed-time", "0000-01-01T00:00:00Z", "{}");
         await ManageAsync("deep", "2026-01-01T00:00:00Z", deep);
         JsonNode time = JsonNode.Parse("""{"spec":{"renewTime":"0000-01-01T00:00:00.000000Z"}}""")!;
-        (await Should.ThrowAsync<ApiException>(() => leases.MergePatchAsync(new(ns, "time"), time, null, default))).Kind.ShouldBe(ApiErrorKind.Malformed);
+        (await Should.ThrowAsync<ApiException>(() => leases.MergePatchAsync(new(ns, "time"), time, null, default))).Kind
+            .ShouldBe(ApiErrorKind.Malformed);
 
         await using Following<V1Lease> following = new(client, ResourceTypes.Leases, new InformerOptions { Namespace = ns });
         await following.Informer.Synced;
@@ -155,10 +158,13 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         async Task ManageAsync(string name, string at, string fields)
         {
             // As text, because .NET does not write such depth either.
-            string entry = $"{{\"manager\":\"m\",\"operation\":\"Update\",\"apiVersion\":\"v1\",\"time\":\"{at}\",\"fieldsType\":\"FieldsV1\",\"fieldsV1\":{fields}}}";
-            using HttpRequestMessage patch = new(HttpMethod.Patch, new Uri(client.BaseUri, $"apis/coordination.k8s.io/v1/namespaces/{ns}/leases/{name}"))
+            string entry = $"{{\"manager\":\"m\",\"operation\":\"Update\",\"apiVersion\":\"v1\",\"time\":\"{at}\","
+                + $"\"fieldsType\":\"FieldsV1\",\"fieldsV1\":{fields}}}";
+            using HttpRequestMessage patch = new(
+                HttpMethod.Patch, new Uri(client.BaseUri, $"apis/coordination.k8s.io/v1/namespaces/{ns}/leases/{name}"))
             {
-                Content = new StringContent($"{{\"metadata\":{{\"managedFields\":[{entry}]}}}}", Encoding.UTF8, "application/merge-patch+json"),
+                Content = new StringContent(
+                    $"{{\"metadata\":{{\"managedFields\":[{entry}]}}}}", Encoding.UTF8, "application/merge-patch+json"),
             };
             using HttpResponseMessage answer = await client.HttpClient.SendAsync(patch);
             answer.StatusCode.ShouldBe(HttpStatusCode.OK);

@@ -25,7 +25,8 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         await using Candidate first = new(through, ns, "first", TimeProvider.System);
         await Eventually.TrueAsync(() => first.Acts > 0, "the first leads");
         await using Candidate second = new(client, ns, "second", TimeProvider.System);
-        await Eventually.TrueAsync(async () => (await LeaseAsync(ns)).Spec.RenewTime > (await LeaseAsync(ns)).Spec.AcquireTime, "it renews");
+        await Eventually.TrueAsync(
+            async () => (await LeaseAsync(ns)).Spec.RenewTime > (await LeaseAsync(ns)).Spec.AcquireTime, "it renews");
         second.Acts.ShouldBe(0);
 
         long cut = Stopwatch.GetTimestamp();
@@ -77,7 +78,8 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
     public async Task A_graceful_end_lets_the_next_one_begin_without_waiting_and_after_the_work_ended()
     {
         string ns = await kube.NewNamespaceAsync();
-        LeaderElectionOptions patient = Options(ns, "first") with { LeaseDuration = TimeSpan.FromHours(1), RenewDeadline = TimeSpan.FromMinutes(10) };
+        LeaderElectionOptions patient =
+            Options(ns, "first") with { LeaseDuration = TimeSpan.FromHours(1), RenewDeadline = TimeSpan.FromMinutes(10) };
         Candidate first = new(client, patient, TimeProvider.System);
         await Eventually.TrueAsync(() => first.Acts > 0, "the first leads");
         await using Candidate second = new(client, patient with { Identity = "second" }, TimeProvider.System);
@@ -172,7 +174,8 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         using k8s.Kubernetes through = Cluster.Connect(kube.Server, forwarder.Address);
         await using Candidate first = new(through, LongOptions(ns, "first"), TimeProvider.System);
         await Eventually.TrueAsync(() => first.Acts > 0, "the first leads");
-        await using Candidate knowing = new(client, LongOptions(ns, "knowing") with { IsHolderGone = (holder, _) => holder == "first" }, TimeProvider.System);
+        await using Candidate knowing = new(
+            client, LongOptions(ns, "knowing") with { IsHolderGone = (holder, _) => holder == "first" }, TimeProvider.System);
         await using Candidate waiting = new(client, LongOptions(ns, "waiting"), TimeProvider.System);
 
         // While it renews, no evidence against it counts.

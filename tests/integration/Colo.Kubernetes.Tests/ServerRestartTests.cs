@@ -34,7 +34,8 @@ public sealed class ServerRestartTests
             forwarder.Cut();
             await DeleteAsync(maps, (round - 1) * 10, 10);
             await CreateAsync(maps, 20 + (round * 10), 10);
-            await maps.MergePatchAsync(new ObjectKey("default", $"map-{(round * 10) + 15}"), Cluster.ValuePatch($"round {round}"), null, default);
+            await maps.MergePatchAsync(
+                new ObjectKey("default", $"map-{(round * 10) + 15}"), Cluster.ValuePatch($"round {round}"), null, default);
             await server.CompactAsync();
             await server.RestartAsync();
             forwarder.Heal();
@@ -43,7 +44,8 @@ public sealed class ServerRestartTests
             string[] there = [.. (await maps.ListAsync(new ListOptions { Namespace = "default" }, default)).Items
                 .Select(i => $"{i.Key.Name} {i.ResourceVersion}").Order(StringComparer.Ordinal)];
             await Eventually.TrueAsync(
-                () => following.Informer.List().Select(i => $"{i.Key.Name} {i.ResourceVersion}").Order(StringComparer.Ordinal).SequenceEqual(there),
+                () => following.Informer.List()
+                    .Select(i => $"{i.Key.Name} {i.ResourceVersion}").Order(StringComparer.Ordinal).SequenceEqual(there),
                 $"round {round}: the copy is what the server has");
         }
 

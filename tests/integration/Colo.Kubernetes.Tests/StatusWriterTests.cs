@@ -6,7 +6,8 @@ namespace Colo.Kubernetes.Tests;
 
 public sealed class StatusWriterTests : IDisposable
 {
-    private static readonly StatusWriterOptions TermIsForeign = new() { ForeignFields = new HashSet<string>(StringComparer.Ordinal) { "term" } };
+    private static readonly StatusWriterOptions TermIsForeign =
+        new() { ForeignFields = new HashSet<string>(StringComparer.Ordinal) { "term" } };
 
     private readonly KubeApiServerFixture kube;
     private readonly k8s.Kubernetes client;
@@ -30,7 +31,8 @@ public sealed class StatusWriterTests : IDisposable
     public async Task A_status_is_written_once_and_not_again_if_nothing_changed()
     {
         Resource<Widget> seen = await Widgets.CreateAsync(kube, client);
-        WidgetStatus desired = new() { Phase = "Ready", Disk = new WidgetDisk(5, "a"), Conditions = [new WidgetCondition("Ready", "True")] };
+        WidgetStatus desired =
+            new() { Phase = "Ready", Disk = new WidgetDisk(5, "a"), Conditions = [new WidgetCondition("Ready", "True")] };
         StatusWriteResult<Widget> first = await writer.WriteAsync(seen, desired, default);
         first.Outcome.ShouldBe(StatusWriteOutcome.Written);
         first.Latest!.Value.Status!.Phase.ShouldBe("Ready");
@@ -51,7 +53,8 @@ public sealed class StatusWriterTests : IDisposable
     {
         Resource<Widget> seen = await Widgets.CreateAsync(kube, client);
         seen = await widgets.MergePatchAsync(
-            seen.Key, new JsonObject { ["status"] = new JsonObject { ["term"] = 7, ["note"] = "old", ["phase"] = "Old" } }, "status", default);
+            seen.Key, new JsonObject { ["status"] = new JsonObject { ["term"] = 7, ["note"] = "old", ["phase"] = "Old" } }, "status",
+            default);
         StatusWriteResult<Widget> written = await writer.WriteAsync(seen, new WidgetStatus { Phase = "New", Term = 3 }, default);
         written.Outcome.ShouldBe(StatusWriteOutcome.Written);
         written.Latest!.Value.Status!.Term.ShouldBe(7);

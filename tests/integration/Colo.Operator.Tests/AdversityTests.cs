@@ -18,7 +18,8 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(200, "a guest writes");
-        (await RenewTimeAsync("a") - await RenewTimeAsync("b")).ShouldBeGreaterThan(TimeSpan.FromDays(1), "the agents' clocks are that wrong");
+        (await RenewTimeAsync("a") - await RenewTimeAsync("b"))
+            .ShouldBeGreaterThan(TimeSpan.FromDays(1), "the agents' clocks are that wrong");
 
         // Wait for a Lease renewal and a heartbeat, so that any reliance on a skewed clock would show.
         await Task.Delay(TimeSpan.FromSeconds(6));

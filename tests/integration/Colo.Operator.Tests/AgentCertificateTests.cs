@@ -10,8 +10,8 @@ using Colo.Testing.Tls;
 namespace Colo.Operator.Tests;
 
 /// <summary>
-/// The chart's default: each node's agent asks the cluster's certificate API for a certificate of its own, with the token of its pod, and the
-/// operator signs it. A real API server with its approval and signing rules; the pods are objects, as no kubelet runs here.
+/// The chart's default: each node's agent asks the cluster's certificate API for a certificate of its own, with the token of its pod, and
+/// the operator signs it. A real API server with its approval and signing rules; the pods are objects, as no kubelet runs here.
 /// </summary>
 public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
@@ -40,7 +40,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         foreach (string letter in new[] { "a", "b" })
         {
             using X509Certificate2 given = CertificateOf(letter);
-            given.Extensions.OfType<X509SubjectAlternativeNameExtension>().Single().EnumerateDnsNames().ShouldBe([$"{Cluster.Node(letter)}.colo-agent"]);
+            given.Extensions.OfType<X509SubjectAlternativeNameExtension>().Single().EnumerateDnsNames()
+                .ShouldBe([$"{Cluster.Node(letter)}.colo-agent"]);
             File.GetUnixFileMode(Path.Combine(TlsOf(letter), "tls.key")).ShouldBe(UnixFileMode.UserRead | UnixFileMode.UserWrite);
         }
 
@@ -53,7 +54,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         StartSigningOperator();
         AgentUnderTest agent = await AddAgentAsync("b", podOnNode: "a");
         string words = $"may have a certificate for {Cluster.Node("a")}.colo-agent, not for {Cluster.Node("b")}.colo-agent";
-        await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains(words, StringComparison.Ordinal)), "the agent says why it has no certificate");
+        await Eventually.TrueAsync(
+            () => Task.FromResult(agent.Log.Contains(words, StringComparison.Ordinal)), "the agent says why it has no certificate");
         File.Exists(Path.Combine(TlsOf("b"), "tls.crt")).ShouldBeFalse();
         JsonNode denied = (await RequestsAsync(Cluster.Node("b")))[0]!;
         denied["status"]!["conditions"]![0]!["type"]!.GetValue<string>().ShouldBe("Denied");
@@ -65,7 +67,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         StartSigningOperator();
         AgentUnderTest agent = await AddAgentAsync("a", podOnNode: null);
         await Eventually.TrueAsync(
-            () => Task.FromResult(agent.Log.Contains("is not bound to a pod", StringComparison.Ordinal)), "the agent says why it has no certificate");
+            () => Task.FromResult(agent.Log.Contains("is not bound to a pod", StringComparison.Ordinal)),
+            "the agent says why it has no certificate");
     }
 
     [Fact]
@@ -80,7 +83,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         await signer.KillAsync();
         await agent.KillAsync();
         agent.Launch();
-        await Eventually.TrueAsync(() => Task.FromResult(agent.Log.Contains("is held and renewed", StringComparison.Ordinal)), "the agent serves again");
+        await Eventually.TrueAsync(
+            () => Task.FromResult(agent.Log.Contains("is held and renewed", StringComparison.Ordinal)), "the agent serves again");
         File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt")).ShouldBe(first);
 
         await agent.KillAsync();
@@ -105,9 +109,14 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         const int Requests = 200;
         KubeUser hostile = new(
             $"system:serviceaccount:{Cluster.Namespace}:colo-agent", "system:authenticated",
-            new Dictionary<string, string> { ["authentication.kubernetes.io/pod-name"] = "hostile", ["authentication.kubernetes.io/pod-uid"] = "1" });
+            new Dictionary<string, string>
+            {
+                ["authentication.kubernetes.io/pod-name"] = "hostile",
+                ["authentication.kubernetes.io/pod-uid"] = "1",
+            });
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        string text = Convert.ToBase64String(Encoding.ASCII.GetBytes(new CertificateRequest("CN=x", key, HashAlgorithmName.SHA256).CreateSigningRequestPem()));
+        string text = Convert.ToBase64String(
+            Encoding.ASCII.GetBytes(new CertificateRequest("CN=x", key, HashAlgorithmName.SHA256).CreateSigningRequestPem()));
         string[] names = [.. Enumerable.Range(0, Requests).Select(i => $"a-flood-{Cluster.Namespace}-{i}")];
         try
         {
@@ -121,7 +130,12 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
                         ["apiVersion"] = "certificates.k8s.io/v1",
                         ["kind"] = "CertificateSigningRequest",
                         ["metadata"] = new JsonObject { ["name"] = name },
-                        ["spec"] = new JsonObject { ["request"] = text, ["signerName"] = "colo.dev/agent", ["usages"] = new JsonArray("client auth") },
+                        ["spec"] = new JsonObject
+                        {
+                            ["request"] = text,
+                            ["signerName"] = "colo.dev/agent",
+                            ["usages"] = new JsonArray("client auth"),
+                        },
                     },
                     user: hostile);
                 made.IsSuccess.ShouldBeTrue(made.Body.ToJsonString());
@@ -130,7 +144,8 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
             StartSigningOperator();
             await AddAgentAsync("a", "a");
             await GivenAsync("a", "");
-            (await RequestsAsync("flood", "a-")).Count(r => r!["status"]?["conditions"] is null).ShouldBeGreaterThan(0, "the others were not waited for");
+            (await RequestsAsync("flood", "a-")).Count(r => r!["status"]?["conditions"] is null)
+                .ShouldBeGreaterThan(0, "the others were not waited for");
         }
         finally
         {
@@ -148,16 +163,19 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
 
     private string TlsOf(string letter) => directory.File($"tls-{letter}");
 
-    private X509Certificate2 CertificateOf(string letter) => X509CertificateLoader.LoadCertificateFromFile(Path.Combine(TlsOf(letter), "tls.crt"));
+    private X509Certificate2 CertificateOf(string letter) =>
+        X509CertificateLoader.LoadCertificateFromFile(Path.Combine(TlsOf(letter), "tls.crt"));
 
     private Task GivenAsync(string letter, string instead) => Eventually.TrueAsync(
-        () => Task.FromResult(File.Exists(Path.Combine(TlsOf(letter), "tls.crt")) && File.ReadAllText(Path.Combine(TlsOf(letter), "tls.crt")) != instead),
+        () => Task.FromResult(
+            File.Exists(Path.Combine(TlsOf(letter), "tls.crt")) && File.ReadAllText(Path.Combine(TlsOf(letter), "tls.crt")) != instead),
         "a certificate is given");
 
     private async Task<JsonArray> RequestsAsync(string node, string prefix = "colo-agent-") =>
     [
         .. (await Cluster.Admin.JsonAsync("get", "csr"))["items"]!.AsArray()
-            .Where(r => ((string)r!["metadata"]!["name"]!).StartsWith($"{prefix}{node}-", StringComparison.Ordinal)).Select(r => r!.DeepClone()),
+            .Where(r => ((string)r!["metadata"]!["name"]!).StartsWith($"{prefix}{node}-", StringComparison.Ordinal))
+            .Select(r => r!.DeepClone()),
     ];
 
     private OperatorProcess StartSigningOperator() => StartOperator(

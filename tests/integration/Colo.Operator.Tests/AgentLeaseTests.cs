@@ -3,7 +3,9 @@ using k8s.Models;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>An admission policy ties the name of a Lease to the node of the agent that writes it. So only the name says whose Lease it is.</summary>
+/// <summary>
+/// An admission policy ties the name of a Lease to the node of the agent that writes it. So only the name says whose Lease it is.
+/// </summary>
 public sealed class AgentLeaseTests
 {
     [Theory]
@@ -13,7 +15,8 @@ public sealed class AgentLeaseTests
     [InlineData("colo-operator", "node-a", null)]
     public void A_Lease_that_speaks_for_another_node_is_ignored(string name, string holder, string? node)
     {
-        V1ObjectMeta metadata = new() { Name = name, Annotations = new Dictionary<string, string> { [AgentLease.GrpcAnnotation] = "10.0.0.1:9540" } };
+        V1ObjectMeta metadata =
+            new() { Name = name, Annotations = new Dictionary<string, string> { [AgentLease.GrpcAnnotation] = "10.0.0.1:9540" } };
         (AgentLease.Read(metadata, new V1LeaseSpec { HolderIdentity = holder }) is { } lease ? lease.Node : null).ShouldBe(node);
     }
 }

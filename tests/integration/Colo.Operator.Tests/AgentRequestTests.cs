@@ -29,10 +29,12 @@ public sealed class AgentRequestTests : IDisposable
 
     [Fact]
     public void Another_account_is_refused() =>
-        RefusalOf(Asked("n1.colo-agent") with { User = "system:serviceaccount:vms:colo-operator-agent" }, PodOn("n1"))!.ShouldContain("certificates of agents are for");
+        RefusalOf(Asked("n1.colo-agent") with { User = "system:serviceaccount:vms:colo-operator-agent" }, PodOn("n1"))!
+            .ShouldContain("certificates of agents are for");
 
     [Fact]
-    public void A_token_of_no_pod_is_refused() => RefusalOf(Asked("n1.colo-agent") with { Pod = null }, PodOn("n1"))!.ShouldContain("not bound to a pod");
+    public void A_token_of_no_pod_is_refused() =>
+        RefusalOf(Asked("n1.colo-agent") with { Pod = null }, PodOn("n1"))!.ShouldContain("not bound to a pod");
 
     [Fact]
     public void A_pod_that_is_gone_or_came_again_under_its_name_is_refused()
@@ -54,16 +56,21 @@ public sealed class AgentRequestTests : IDisposable
 
     [Fact]
     public void More_usages_than_an_agent_has_are_refused() =>
-        RefusalOf(Asked("n1.colo-agent") with { Usages = ["digital signature", "cert sign"] }, PodOn("n1"))!.ShouldContain("and nothing else");
+        RefusalOf(Asked("n1.colo-agent") with { Usages = ["digital signature", "cert sign"] }, PodOn("n1"))!
+            .ShouldContain("and nothing else");
 
     [Fact]
     public void What_is_no_request_or_is_signed_by_another_key_is_refused()
     {
-        RefusalOf(Asked("n1.colo-agent") with { Pem = "-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----" }, PodOn("n1"))!
+        RefusalOf(Asked("n1.colo-agent") with { Pem = "-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----" },
+            PodOn("n1"))!
             .ShouldContain("no certificate request");
-        byte[] der = PemEncoding.TryFind(Asked("n1.colo-agent").Pem, out PemFields found) ? Convert.FromBase64String(Asked("n1.colo-agent").Pem[found.Base64Data]) : [];
+        byte[] der = PemEncoding.TryFind(Asked("n1.colo-agent").Pem, out PemFields found)
+            ? Convert.FromBase64String(Asked("n1.colo-agent").Pem[found.Base64Data])
+            : [];
         der[^1] ^= 1;
-        RefusalOf(Asked("n1.colo-agent") with { Pem = PemEncoding.WriteString("CERTIFICATE REQUEST", der) }, PodOn("n1"))!.ShouldContain("no certificate request");
+        RefusalOf(Asked("n1.colo-agent") with { Pem = PemEncoding.WriteString("CERTIFICATE REQUEST", der) }, PodOn("n1"))!
+            .ShouldContain("no certificate request");
     }
 
     /// <summary>Helm makes RSA authorities, openssl in config/tls ECDSA ones.</summary>
@@ -74,7 +81,9 @@ public sealed class AgentRequestTests : IDisposable
     {
         using X509Certificate2 authority = Authority(isRsa);
         File.WriteAllText(directory.File("ca.crt"), authority.ExportCertificatePem());
-        File.WriteAllText(directory.File("ca.key"), isRsa ? authority.GetRSAPrivateKey()!.ExportRSAPrivateKeyPem() : authority.GetECDsaPrivateKey()!.ExportECPrivateKeyPem());
+        File.WriteAllText(
+            directory.File("ca.key"),
+            isRsa ? authority.GetRSAPrivateKey()!.ExportRSAPrivateKeyPem() : authority.GetECDsaPrivateKey()!.ExportECPrivateKeyPem());
         AgentAuthority signer = new(directory.File("ca.crt"), directory.File("ca.key"), TimeProvider.System);
         AgentRequest asked = AgentRequest.Read(Asked("n1.colo-agent").Spec, Account).Request!;
         using X509Certificate2 given = X509Certificate2.CreateFromPem(signer.Sign(asked.Key, "n1"));
@@ -110,7 +119,9 @@ public sealed class AgentRequestTests : IDisposable
             SignerName = "colo.dev/agent",
             Username = User,
             Usages = Usages,
-            Extra = Pod is null ? new Dictionary<string, IList<string>>(StringComparer.Ordinal) : new Dictionary<string, IList<string>>(StringComparer.Ordinal)
+            Extra = Pod is null
+                ? new Dictionary<string, IList<string>>(StringComparer.Ordinal)
+                : new Dictionary<string, IList<string>>(StringComparer.Ordinal)
             {
                 ["authentication.kubernetes.io/pod-name"] = [Pod],
                 ["authentication.kubernetes.io/pod-uid"] = ["uid-1"],

@@ -38,7 +38,8 @@ public sealed class ApiOutageTests
             op = cluster.StartOperator();
             cluster.Agents[secondary].Launch();
             await Eventually.TrueAsync(
-                async () => await cluster.StatusAsync("v", "secondaryState") == "InSync" && await cluster.StatusAsync("v", "phase") == "Protected",
+                async () =>
+                    await cluster.StatusAsync("v", "secondaryState") == "InSync" && await cluster.StatusAsync("v", "phase") == "Protected",
                 "the copy is made anew");
             await guest.VerifyAsync();
         }

@@ -16,7 +16,8 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await LiveAsync("protected", PhaseIs("Protected"));
         (string primary, string secondary) = await PairAsync();
         await Cluster.Agents[primary].KillAsync();
-        await LiveAsync("failed over", async () => await Cluster.StatusAsync("v", "currentPrimary") == secondary && await Cluster.ConditionAsync("v", "Ready") == "True");
+        await LiveAsync("failed over", async () =>
+            await Cluster.StatusAsync("v", "currentPrimary") == secondary && await Cluster.ConditionAsync("v", "Ready") == "True");
         Cluster.Agents[primary].Launch();
         await LiveAsync("protected again", PhaseIs("Protected"));
         await Cluster.AnnotateAsync("v", $"colo.dev/switchover={primary}");
@@ -56,7 +57,9 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
             Cluster.Agents[victim].Launch();
             await Cluster.PhaseAsync("v", "Protected");
-            Say($"round {round}: {victim} was killed, {(victim == primary ? "the primary" : "the secondary")}; term {await Cluster.StatusAsync("v", "term")}");
+            Say(
+                $"round {round}: {victim} was killed, {(victim == primary ? "the primary" : "the secondary")}; "
+                + $"term {await Cluster.StatusAsync("v", "term")}");
         }
 
         await guest.WaitForWritesAsync(50, "the guest goes on");
@@ -104,12 +107,14 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         OperatorProcess op = StartCandidate("first");
         await LeaderIsAsync("first");
         await Cluster.Admin.OutputAsync(
-            "patch", "lease", "-n", Cluster.Namespace, "colo-operator", "--type=merge", "-p", """{"spec":{"holderIdentity":"somebody-else"}}""");
+            "patch", "lease", "-n", Cluster.Namespace, "colo-operator", "--type=merge",
+            "-p", """{"spec":{"holderIdentity":"somebody-else"}}""");
         await Eventually.TrueAsync(() => op.HasExited, "it ends");
         op.ExitCode.ShouldBe(70);
     }
 
-    private OperatorProcess StartCandidate(string identity) => StartOperator("--leader-elect=true", "--leader-lease=12s", $"--identity={identity}");
+    private OperatorProcess StartCandidate(string identity) =>
+        StartOperator("--leader-elect=true", "--leader-lease=12s", $"--identity={identity}");
 
     private Func<Task<bool>> PhaseIs(string phase) => async () => await Cluster.StatusAsync("v", "phase") == phase;
 
@@ -137,7 +142,8 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     private Task LeaderIsAsync(string identity) => Eventually.TrueAsync(
-        async () => (string?)(await Cluster.Admin.JsonAsync("get", "lease", "-n", Cluster.Namespace, "--field-selector=metadata.name=colo-operator"))
+        async () => (string?)(await Cluster.Admin.JsonAsync(
+            "get", "lease", "-n", Cluster.Namespace, "--field-selector=metadata.name=colo-operator"))
             ["items"]!.AsArray().FirstOrDefault()?["spec"]?["holderIdentity"] == identity,
         $"{identity} leads");
 

@@ -55,7 +55,12 @@ public sealed class KubeVirtQuiesceTests
         k8s.Kubernetes api = new(new KubernetesClientConfiguration { Host = "http://127.0.0.1:1" }, requests);
         ReplicatedVolume volume = new()
         {
-            Metadata = new() { Name = "disk", Namespace = "team", Annotations = new Dictionary<string, string> { [KubeVirtQuiesce.InstanceKey] = name } },
+            Metadata = new()
+            {
+                Name = "disk",
+                Namespace = "team",
+                Annotations = new Dictionary<string, string> { [KubeVirtQuiesce.InstanceKey] = name },
+            },
             Spec = new() { Size = new(1 << 20) },
         };
         return await new KubeVirtQuiesce(api, NullLogger<KubeVirtQuiesce>.Instance).FreezeAsync(volume, CancellationToken.None);

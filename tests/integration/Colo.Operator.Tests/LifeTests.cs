@@ -41,7 +41,8 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             spec: {size: {{size}}Mi}
             """)));
 
-        await Eventually.TrueAsync(async () => await CountAsync("message", m => m.Contains("left in storage pool", StringComparison.Ordinal)) == 2, "two find no room");
+        await Eventually.TrueAsync(async () =>
+            await CountAsync("message", m => m.Contains("left in storage pool", StringComparison.Ordinal)) == 2, "two find no room");
         await Eventually.TrueAsync(async () => await CountAsync("phase", p => p == "Protected") == 1, "one is placed");
 
         async Task<int> CountAsync(string field, Func<string, bool> isSo) =>
@@ -70,7 +71,8 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await guest.WaitForWritesAsync(200, "the guest goes on while and after the copy is made");
         await guest.VerifyAsync();
         (await op.GetAsync("/metrics")).ShouldContain("colo_failover_total{namespace=\"" + Cluster.Namespace);
-        (await op.GetAsync("/metrics")).ShouldContain($"colo_volume_phase{{namespace=\"{Cluster.Namespace}\",volume=\"v\",phase=\"Protected\"}} 1");
+        (await op.GetAsync("/metrics"))
+            .ShouldContain($"colo_volume_phase{{namespace=\"{Cluster.Namespace}\",volume=\"v\",phase=\"Protected\"}} 1");
         (await op.GetAsync("/readyz")).ShouldBe("Healthy");
     }
 

@@ -31,7 +31,10 @@ public sealed class OptionsTests
         OptionsException e = Should.Throw<OptionsException>(() => Read(
             "--namespace=Colo", "--workers=0", "--leader-lease=1s", "--metrics-listen=8080", "--tls-key-file=/nowhere/key"));
         e.Faults.Select(f => f.Split(':')[0]).ShouldBe(
-            ["--namespace", "--metrics-listen", "--leader-lease", "--workers", "--tls-key-file", "--tls-certificate-file, --tls-key-file, --tls-ca-file"],
+            [
+                "--namespace", "--metrics-listen", "--leader-lease", "--workers", "--tls-key-file",
+                "--tls-certificate-file, --tls-key-file, --tls-ca-file",
+            ],
             ignoreOrder: true);
     }
 

@@ -28,14 +28,16 @@ public sealed class RequestExpiryTests
 
     [Fact]
     public void A_request_without_a_time_does_not_expire() =>
-        VolumeRequests.Read(new Dictionary<string, string>(StringComparer.Ordinal) { [RequestAnnotation.Failover] = "3" }, Made, taken).Failover.ShouldNotBeNull();
+        VolumeRequests.Read(new Dictionary<string, string>(StringComparer.Ordinal) { [RequestAnnotation.Failover] = "3" }, Made, taken)
+            .Failover.ShouldNotBeNull();
 
     [Fact]
     public void Of_many_requests_only_the_present_one_is_remembered_and_no_long_text()
     {
         for (int i = 0; i < 10; i++)
         {
-            VolumeRequests.Read(new Dictionary<string, string>(StringComparer.Ordinal) { [RequestAnnotation.Verify] = new string((char)('a' + i), 100_000) }, Made, taken);
+            string id = new((char)('a' + i), 100_000);
+            VolumeRequests.Read(new Dictionary<string, string>(StringComparer.Ordinal) { [RequestAnnotation.Verify] = id }, Made, taken);
         }
 
         taken.ShouldHaveSingleItem().Length.ShouldBeLessThan(500);

@@ -11,7 +11,8 @@ public sealed class StatusDiffTests
         Message = "node-b has been silent for 1.0 s",
         Term = 3,
         Replicas = [new ReplicaStatus { Node = "node-b", State = "Unreachable", LastSeen = DateTimeOffset.UnixEpoch }],
-        Conditions = [new VolumeCondition { Type = ConditionType.Ready, Status = "True", Reason = "PrimaryServes", Message = "node-a serves" }],
+        Conditions =
+            [new VolumeCondition { Type = ConditionType.Ready, Status = "True", Reason = "PrimaryServes", Message = "node-a serves" }],
         Checkpoint = new CheckpointStatus { Sequence = 4 },
     };
 
@@ -34,7 +35,8 @@ public sealed class StatusDiffTests
     [Fact]
     public void Counters_and_sentences_are_not_significant_and_a_phase_or_a_reason_is()
     {
-        ReplicatedVolumeStatus later = Made with { Message = "node-b has been silent for 2.0 s", Checkpoint = new CheckpointStatus { Sequence = 5 } };
+        ReplicatedVolumeStatus later =
+            Made with { Message = "node-b has been silent for 2.0 s", Checkpoint = new CheckpointStatus { Sequence = 5 } };
         StatusDiff.Differs(Made, later).ShouldBeFalse();
         StatusDiff.DiffersAtAll(Made, later).ShouldBeTrue();
         StatusDiff.Differs(Made, Made with { Phase = VolumePhase.Protected }).ShouldBeTrue();

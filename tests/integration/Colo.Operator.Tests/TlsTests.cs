@@ -81,7 +81,8 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
         await Cluster.PhaseAsync("v", "Protected");
         await Eventually.TrueAsync(
-            async () => await Cluster.ConditionAsync("v", "Protected") == "True" && await Cluster.ConditionAsync("v", "Protected", "reason") != "AgentUnreachable",
+            async () => await Cluster.ConditionAsync("v", "Protected") == "True"
+                && await Cluster.ConditionAsync("v", "Protected", "reason") != "AgentUnreachable",
             "the condition holds again");
         (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
         (await Cluster.EventsAsync("v")).ShouldNotContain("FailedOver");

@@ -84,7 +84,8 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
         {
             string placement = i < plan.VictimPrimaries ? """, "placement": {"primaryNode": "node-000"}""" : "";
             JsonElement volume = JsonElement.Parse($$"""
-                {"apiVersion": "colo.dev/v1alpha1", "kind": "ReplicatedVolume", "metadata": {"name": "v{{i.ToString("0000", CultureInfo.InvariantCulture)}}"},
+                {"apiVersion": "colo.dev/v1alpha1", "kind": "ReplicatedVolume",
+                 "metadata": {"name": "v{{i.ToString("0000", CultureInfo.InvariantCulture)}}"},
                  "spec": {"size": "1Gi"{{placement}}} }
                 """);
             await client.CustomObjects.CreateNamespacedCustomObjectAsync(
@@ -112,7 +113,9 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
             {
                 said = Stopwatch.GetTimestamp();
                 OperatorUsage usage = await OperatorUsage.ReadAsync(@operator);
-                say($"{now} of {wanted} {what} after {Since(start):0} s; operator: {usage.CpuSeconds:0} s of CPU, {usage.ApiCalls:0} API calls");
+                say(
+                    $"{now} of {wanted} {what} after {Since(start):0} s; operator: "
+                    + $"{usage.CpuSeconds:0} s of CPU, {usage.ApiCalls:0} API calls");
             }
 
             await Task.Delay(Look);

@@ -210,7 +210,8 @@ public sealed class AgentUnderTest : IAsyncDisposable
     }
 
     /// <summary>Waits for a log line. The agent may write it after it has answered the call.</summary>
-    public Task LoggedAsync(string text) => Eventually.TrueAsync(() => Log.Contains(text, StringComparison.Ordinal), $"the log has '{text}'");
+    public Task LoggedAsync(string text) =>
+        Eventually.TrueAsync(() => Log.Contains(text, StringComparison.Ordinal), $"the log has '{text}'");
 
     public string DiskPath(string uid) => Path.Combine(PoolDirectory, uid, "disk.raw");
 

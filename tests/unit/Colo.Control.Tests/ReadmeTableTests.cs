@@ -9,7 +9,8 @@ public sealed class ReadmeTableTests
     [InlineData(typeof(SwitchoverStep))]
     public void The_table_of_the_README_has_exactly_the_states_of_the_code(Type states)
     {
-        IEnumerable<string> firstCells = File.ReadLines(Readme()).Where(l => l.StartsWith("| ", StringComparison.Ordinal)).Select(l => l.Split('|')[1].Trim());
+        IEnumerable<string> firstCells = File.ReadLines(Readme()).Where(l => l.StartsWith("| ", StringComparison.Ordinal))
+            .Select(l => l.Split('|')[1].Trim());
 
         string[] names = Enum.GetNames(states);
         firstCells.Intersect(names, StringComparer.Ordinal).ShouldBe(names, ignoreOrder: true);

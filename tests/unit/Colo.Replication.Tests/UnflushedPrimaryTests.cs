@@ -4,7 +4,9 @@ using Colo.Testing;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>The primary loses power, and with it unflushed data that the secondary has. The next resync must still make both equal.</summary>
+/// <summary>
+/// The primary loses power, and with it unflushed data that the secondary has. The next resync must still make both equal.
+/// </summary>
 public sealed class UnflushedPrimaryTests
 {
     [Fact]

@@ -120,7 +120,8 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
             long version = BinaryPrimitives.ReadInt64LittleEndian(bytes[8..]);
             if (version != CurrentVersion)
             {
-                throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}; only {CurrentVersion} is supported");
+                throw new StateFileException(
+                    StateFileError.UnknownVersion, path, $"has version {version}; only {CurrentVersion} is supported");
             }
 
             isValid = true;

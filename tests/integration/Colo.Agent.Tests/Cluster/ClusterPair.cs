@@ -52,7 +52,8 @@ public sealed class ClusterPair : IAsyncDisposable
     public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
     {
         await VolumeObjects.DefineAsync(server.Admin);
-        (await server.Admin.RunWithInputAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "apply", "-f", "-")).EnsureSuccess();
+        (await server.Admin.RunWithInputAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "apply", "-f", "-"))
+            .EnsureSuccess();
         ClusterPair pair = new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
         Task<AgentUnderTest> a = pair.StartAgentAsync("a");
         Task<AgentUnderTest> b = pair.StartAgentAsync("b");

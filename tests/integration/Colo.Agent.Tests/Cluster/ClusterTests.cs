@@ -33,7 +33,8 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
 
         // The former primary comes back, reads the record, and serves nothing.
         await pair.A.StartAsync();
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "the former primary is fenced");
+        await Eventually.TrueAsync(
+            async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "the former primary is fenced");
         (await pair.A.StatusAsync(uid)).Fault.ShouldNotBeEmpty();
         (await Guest.IoAsync(pair.A.GuestUri(uid), "write 0 4k")).ExitCode.ShouldNotBe(0);
     }

@@ -29,7 +29,8 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         await pair.A.KillAsync();
         await pair.A.StartAsync();
-        await Eventually.TrueAsync(async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") != before, "its new life holds the lease");
+        await Eventually.TrueAsync(
+            async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") != before, "its new life holds the lease");
         ((int?)(await LeaseAsync(pair, "a"))["spec"]!["leaseTransitions"]).ShouldBe(1);
 
         await pair.Server.Admin.OutputAsync("delete", "lease", "-n", pair.Namespace, "colo-agent-a");
@@ -58,7 +59,8 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         await pair.A.KillAsync();
         using TempDirectory otherDisks = new(onTmpfs: true);
         await using AgentUnderTest replaced = await pair.StartAgentAsync("a", otherDisks);
-        await Eventually.TrueAsync(async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") != before, "the new agent holds the lease");
+        await Eventually.TrueAsync(
+            async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") != before, "the new agent holds the lease");
         Annotation(await LeaseAsync(pair, "a"), "grpc-address").ShouldBe("unix:" + replaced.GrpcSocket);
     }
 
@@ -81,7 +83,8 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         await Eventually.TrueAsync(
             async () =>
             {
-                ToolResult found = await pair.Server.Admin.RunAsync("get", "lease", "-n", pair.Namespace, "colo-agent-" + node, "-o", "json");
+                ToolResult found = await pair.Server.Admin.RunAsync(
+                    "get", "lease", "-n", pair.Namespace, "colo-agent-" + node, "-o", "json");
                 lease = found.ExitCode == 0 ? JsonNode.Parse(found.Output) : null;
                 return lease is not null;
             },

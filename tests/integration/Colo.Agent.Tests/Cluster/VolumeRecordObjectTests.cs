@@ -256,7 +256,9 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
         while (!enough.IsCancellationRequested)
         {
             round++;
-            await PatchAsync($$$"""{"metadata":{"labels":{"round":"r{{{round}}}"}},"spec":{"resync":{"maxBytesPerSecond":{{{round}}} } } }""", isStatus: false);
+            await PatchAsync(
+                $$$"""{"metadata":{"labels":{"round":"r{{{round}}}"}},"spec":{"resync":{"maxBytesPerSecond":{{{round}}} } } }""",
+                isStatus: false);
             await PatchAsync($$$"""{"status":{"message":"round {{{round}}}"}}""", isStatus: true);
         }
 

@@ -14,7 +14,8 @@ public sealed class AcceptedTests(InstalledChart cluster)
     private static readonly string[] ForOldServer = [.. ColoChart.WithoutPolicies, "--set", "crds.install=false"];
 
     [Fact]
-    public async Task The_defaults_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess());
+    public async Task The_defaults_are_accepted() =>
+        await DryRunAsync((await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess());
 
     [Fact]
     public async Task Everything_that_can_be_switched_on_is_accepted() =>
@@ -24,7 +25,8 @@ public sealed class AcceptedTests(InstalledChart cluster)
     public async Task Unusual_values_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(
         Version,
         "--set", "admissionPolicy.enabled=false", "--set", "crds.install=false",
-        "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none", "--set", "agent.memoryBuffer.type=emptyDir", "--set", "operator.replicas=1",
+        "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none", "--set", "agent.memoryBuffer.type=emptyDir",
+        "--set", "operator.replicas=1",
         "--set", "podDisruptionBudget.maxUnavailable=50%", "--set", "imagePullSecrets[0].name=pull", "--set", "priorityClassName=high",
         "--set-json", """agent.tolerations=[{"key":"a","operator":"Equal","value":"b","effect":"NoSchedule"}]""",
         "--set-json", """agent.securityContext={"seLinuxOptions":{"type":"spc_t"}}""")).EnsureSuccess());
@@ -60,13 +62,15 @@ public sealed class AcceptedTests(InstalledChart cluster)
 
     [Fact]
     public async Task The_samples_are_accepted() =>
-        (await cluster.Admin.RunAsync("apply", "--dry-run=server", "-n", "default", "-f", Path.Combine(Built.Repository, "config", "samples", "volume.yaml")))
+        (await cluster.Admin.RunAsync(
+            "apply", "--dry-run=server", "-n", "default", "-f", Path.Combine(Built.Repository, "config", "samples", "volume.yaml")))
             .EnsureSuccess();
 
     [Fact]
     public async Task An_object_with_a_field_that_does_not_exist_would_be_noticed()
     {
-        string wrong = (await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess().Replace("  replicas: 2", "  replicas: 2\n  replica: 2", StringComparison.Ordinal);
+        string wrong = (await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess()
+            .Replace("  replicas: 2", "  replicas: 2\n  replica: 2", StringComparison.Ordinal);
         (await TryDryRunAsync(wrong)).Error.ShouldContain("unknown field \"replica\"");
     }
 

@@ -68,15 +68,18 @@ public sealed class RbacTests(InstalledChart cluster)
     ];
 
     [Fact]
-    public async Task Operator_and_agent_have_the_rights_that_they_need() => (await AnswersAsync(Allowed)).Where(a => !a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
+    public async Task Operator_and_agent_have_the_rights_that_they_need() =>
+        (await AnswersAsync(Allowed)).Where(a => !a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
 
     [Fact]
-    public async Task Operator_and_agent_have_no_other_rights() => (await AnswersAsync(Refused)).Where(a => a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
+    public async Task Operator_and_agent_have_no_other_rights() =>
+        (await AnswersAsync(Refused)).Where(a => a.IsAllowed).Select(a => a.Question).ShouldBeEmpty();
 
     [Fact]
     public async Task The_right_to_freeze_guests_needs_a_chart_value()
     {
-        Manifest role = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "kubevirt.freeze=true")).Single(m => m.Id == "ClusterRole/colo-operator");
+        Manifest role = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "kubevirt.freeze=true"))
+            .Single(m => m.Id == "ClusterRole/colo-operator");
         role.Content["rules"]!.AsArray()[^1]!.ToJsonString().ShouldContain("virtualmachineinstances/freeze");
     }
 
@@ -84,7 +87,8 @@ public sealed class RbacTests(InstalledChart cluster)
     public async Task All_that_an_agent_may_do_is_on_the_list()
     {
         string kubeconfig = await cluster.Server.KubeconfigForServiceAccountAsync(ColoChart.Namespace, Agent);
-        string table = await cluster.Server.KubectlFor(kubeconfig).OutputAsync("auth", "can-i", "--list", "--no-headers", "-n", ColoChart.Namespace);
+        string table = await cluster.Server.KubectlFor(kubeconfig).OutputAsync(
+            "auth", "can-i", "--list", "--no-headers", "-n", ColoChart.Namespace);
         string[] resources =
         [
             .. table.Split('\n', StringSplitOptions.RemoveEmptyEntries)
@@ -101,14 +105,19 @@ public sealed class RbacTests(InstalledChart cluster)
         // No controller aggregates roles here: the shipped role is bound as it is.
         await cluster.Admin.OutputAsync(
             "create", "clusterrolebinding", "editors", "--clusterrole=colo-operator-edit", "--user=ann");
-        bool[] answers = await ReviewAsync([("ann", "create", Volumes, "vms"), ("ann", "delete", Volumes, "vms"), ("ann", "update", Volumes + "/status", "vms")]);
+        bool[] answers = await ReviewAsync(
+            [("ann", "create", Volumes, "vms"), ("ann", "delete", Volumes, "vms"), ("ann", "update", Volumes + "/status", "vms")]);
         answers.ShouldBe([true, true, false]);
     }
 
-    private async Task<(string Question, bool IsAllowed)[]> AnswersAsync((string Who, string Verbs, string Resource, string Namespace)[] table)
+    private async Task<(string Question, bool IsAllowed)[]> AnswersAsync(
+        (string Who, string Verbs, string Resource, string Namespace)[] table)
     {
         (string Who, string Verb, string Resource, string Namespace)[] questions =
-            [.. table.SelectMany(t => t.Verbs.Split(',').Select(v => ($"system:serviceaccount:{ColoChart.Namespace}:{t.Who}", v, t.Resource, t.Namespace)))];
+            [
+                .. table.SelectMany(t => t.Verbs.Split(',')
+                .Select(v => ($"system:serviceaccount:{ColoChart.Namespace}:{t.Who}", v, t.Resource, t.Namespace))),
+            ];
         bool[] answers = await ReviewAsync(questions);
         answers.Length.ShouldBe(questions.Length);
         return [.. questions.Zip(answers, (q, a) => ($"{q.Who} {q.Verb} {q.Resource} in {q.Namespace}", a))];
@@ -142,7 +151,8 @@ public sealed class RbacTests(InstalledChart cluster)
             };
         })];
         string list = new JsonObject { ["apiVersion"] = "v1", ["kind"] = "List", ["items"] = reviews }.ToJsonString();
-        string answer = (await cluster.Admin.RunWithInputAsync(list, "create", "-f", "-", "-o", "jsonpath={.status.allowed} ")).EnsureSuccess();
+        string answer = (await cluster.Admin.RunWithInputAsync(list, "create", "-f", "-", "-o", "jsonpath={.status.allowed} "))
+            .EnsureSuccess();
         return [.. answer.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries).Select(bool.Parse)];
     }
 }

@@ -34,7 +34,8 @@ public sealed class ReleaseTests
             spec: {size: 1Gi}
             """);
         (await cluster.HelmAsync("uninstall", "colo-operator")).EnsureSuccess();
-        (await cluster.Admin.OutputAsync("get", "replicatedvolumes", "-n", "default", "-o", "name")).Trim().ShouldBe("replicatedvolume.colo.dev/precious");
+        (await cluster.Admin.OutputAsync("get", "replicatedvolumes", "-n", "default", "-o", "name")).Trim()
+            .ShouldBe("replicatedvolume.colo.dev/precious");
         (await cluster.Admin.OutputAsync("get", "clusterroles,clusterrolebindings", "-o", "name")).ShouldNotContain("colo-operator");
 
         // The CRD that is left does not hinder a new release.
@@ -45,7 +46,8 @@ public sealed class ReleaseTests
     public async Task The_notes_tell_what_to_do_next_and_what_to_beware_of()
     {
         ToolResult install = await ColoChart.HelmAsync(
-            "install", "colo-operator", ColoChart.Folder, "--dry-run=client", "--namespace", "storage", "--set", "admissionPolicy.enabled=false",
+            "install", "colo-operator", ColoChart.Folder, "--dry-run=client", "--namespace", "storage",
+            "--set", "admissionPolicy.enabled=false",
             "--set", "tls.mode=none", "--set", "agent.guestTcp.enabled=true", "--set", "operator.replicas=1");
         string notes = install.EnsureSuccess();
         notes.ShouldContain("kubectl -n storage rollout status deployment/colo-operator");
@@ -56,7 +58,8 @@ public sealed class ReleaseTests
         notes.ShouldContain("with one replica of the operator");
     }
 
-    private static async Task<string> DataAsync(InstalledChart cluster, string secret) => (await SecretAsync(cluster, secret))["data"]!.ToJsonString();
+    private static async Task<string> DataAsync(InstalledChart cluster, string secret) =>
+        (await SecretAsync(cluster, secret))["data"]!.ToJsonString();
 
     private static Task<JsonNode> SecretAsync(InstalledChart cluster, string secret) =>
         cluster.Admin.JsonAsync("get", "secret", secret, "-n", ColoChart.Namespace);

@@ -32,7 +32,8 @@ internal sealed class ShippedProgram : IAsyncDisposable
         int metrics = LoopbackPort.FindFree();
         Manifest daemonSet = (await ColoChart.TemplateAsync(
             ColoChart.Newest,
-            "--set", "agent.listenAddress=127.0.0.1", "--set", $"agent.ports.metrics={metrics}", "--set", $"agent.ports.grpc={LoopbackPort.FindFree()}",
+            "--set", "agent.listenAddress=127.0.0.1", "--set", $"agent.ports.metrics={metrics}",
+            "--set", $"agent.ports.grpc={LoopbackPort.FindFree()}",
             "--set", $"agent.ports.replication={LoopbackPort.FindFree()}", "--set", $"agent.runDirectory={root}",
             "--set", $"agent.pools[0].name=default,agent.pools[0].path={root}/pool", "--set", $"agent.memoryBuffer.path={root}/memory"))
             .Single(m => m.Kind == "DaemonSet");
@@ -44,13 +45,16 @@ internal sealed class ShippedProgram : IAsyncDisposable
         int metrics = LoopbackPort.FindFree();
 
         // On a busy machine the leader may miss a renewal, and no kubelet would restart it here.
-        Manifest deployment = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"operator.port={metrics}", "--set", "operator.leaderLease=60s")).Single(m => m.Kind == "Deployment");
+        Manifest deployment =
+            (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", $"operator.port={metrics}", "--set", "operator.leaderLease=60s"))
+                .Single(m => m.Kind == "Deployment");
         return await StartAsync(cluster, "operator", deployment, "operator-0", root, $"127.0.0.1:{metrics}");
     }
 
     public ValueTask DisposeAsync() => process.DisposeAsync();
 
-    private static async Task<ShippedProgram> StartAsync(InstalledChart cluster, string role, Manifest workload, string name, string root, string metrics)
+    private static async Task<ShippedProgram> StartAsync(
+        InstalledChart cluster, string role, Manifest workload, string name, string root, string metrics)
     {
         JsonNode pod = workload.Spec["template"]!["spec"]!;
         foreach (string volume in new[] { "tls", "authority" })
@@ -64,7 +68,8 @@ internal sealed class ShippedProgram : IAsyncDisposable
             apiVersion: v1
             kind: Pod
             metadata: {name: {{role}}-{{name}}, namespace: {{ColoChart.Namespace}}}
-            spec: {nodeName: {{name}}, serviceAccountName: {{account}}, automountServiceAccountToken: false, containers: [{name: {{role}}, image: none}]}
+            spec: {nodeName: {{name}}, serviceAccountName: {{account}}, automountServiceAccountToken: false,
+              containers: [{name: {{role}}, image: none}]}
             """);
         string kubeconfig = await cluster.Server.KubeconfigForServiceAccountAsync(ColoChart.Namespace, account, $"{role}-{name}");
         string[] arguments =

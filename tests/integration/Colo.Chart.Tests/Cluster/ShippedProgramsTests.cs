@@ -77,7 +77,8 @@ public sealed class ShippedProgramsTests(InstalledChart cluster)
         await Eventually.TrueAsync(async () => await prometheus.QueryAsync("sum(up)") is 3, "Prometheus has scraped all three");
         (await prometheus.QueryAsync("""sum(leader_election_master_status{job="colo-operator"})""")).ShouldBe(1);
         (await prometheus.QueryAsync("""colo_volume_phase{namespace="default",volume="shipped",phase="Protected"}""")).ShouldBe(1);
-        (await prometheus.QueryAsync("""sum(colo_volume_in_sync{namespace="default",volume="shipped"} * colo_volume_primary)""")).ShouldBe(1);
+        (await prometheus.QueryAsync("""sum(colo_volume_in_sync{namespace="default",volume="shipped"} * colo_volume_primary)"""))
+            .ShouldBe(1);
         foreach (string query in Dashboards.Files.SelectMany(Dashboards.Queries))
         {
             await prometheus.QueryAsync(query);
@@ -86,7 +87,8 @@ public sealed class ShippedProgramsTests(InstalledChart cluster)
         await Eventually.TrueAsync(async () => (await prometheus.AlertsAsync()).Length == 0, "no alert waits");
     }
 
-    private static Task<string> MetricsAsync(HttpClient http, ShippedProgram program) => http.GetStringAsync(new Uri($"http://{program.Metrics}/metrics"));
+    private static Task<string> MetricsAsync(HttpClient http, ShippedProgram program) =>
+        http.GetStringAsync(new Uri($"http://{program.Metrics}/metrics"));
 
     private static async Task<bool> IsReadyAsync(HttpClient http, ShippedProgram program)
     {

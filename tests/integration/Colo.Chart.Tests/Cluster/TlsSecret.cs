@@ -36,5 +36,6 @@ internal sealed record TlsSecret(string CertificatePem, string KeyPem, string Au
         }
     }
 
-    private static string Text(JsonNode secret, string key) => Encoding.UTF8.GetString(Convert.FromBase64String((string)secret["data"]![key]!));
+    private static string Text(JsonNode secret, string key) =>
+        Encoding.UTF8.GetString(Convert.FromBase64String((string)secret["data"]![key]!));
 }

@@ -10,7 +10,8 @@ namespace Colo.Chart.Tests.Monitoring;
 /// <summary>The alerts, by the real promtool.</summary>
 public sealed partial class AlertTests
 {
-    private static readonly string UnitTests = Path.Combine(Built.Repository, "tests", "integration", "Colo.Chart.Tests", "Monitoring", "colo-alerts.test.yaml");
+    private static readonly string UnitTests = Path.Combine(
+        Built.Repository, "tests", "integration", "Colo.Chart.Tests", "Monitoring", "colo-alerts.test.yaml");
 
     private static readonly string[] Named =
     [
@@ -53,7 +54,8 @@ public sealed partial class AlertTests
 
                 // A label that the expression drops would be printed as nothing.
                 string expression = (string)rule["expr"]!;
-                foreach (string label in LabelInText().Matches(text).Select(m => m.Groups["label"].Value).Where(_ => GroupedBy().IsMatch(expression)))
+                foreach (string label in LabelInText().Matches(text).Select(m => m.Groups["label"].Value)
+                    .Where(_ => GroupedBy().IsMatch(expression)))
                 {
                     GroupedBy().Match(expression).Groups["labels"].Value.Split(", ").ShouldContain(label, alert);
                 }
@@ -65,7 +67,8 @@ public sealed partial class AlertTests
     public async Task The_schema_lets_each_alert_be_switched_off()
     {
         JsonNode schema = JsonNode.Parse(await File.ReadAllTextAsync(Path.Combine(ColoChart.Folder, "values.schema.json")))!;
-        JsonNode names = schema["properties"]!["monitoring"]!["properties"]!["prometheusRule"]!["properties"]!["disabled"]!["items"]!["enum"]!;
+        JsonNode names =
+            schema["properties"]!["monitoring"]!["properties"]!["prometheusRule"]!["properties"]!["disabled"]!["items"]!["enum"]!;
         names.AsArray().Select(n => (string)n!).Order(StringComparer.Ordinal)
             .ShouldBe((await RulesAsync()).Select(r => (string)r["alert"]!).Order(StringComparer.Ordinal));
     }

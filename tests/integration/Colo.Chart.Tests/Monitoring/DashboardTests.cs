@@ -16,7 +16,9 @@ public sealed class DashboardTests(RunningVolume volume)
         int count = 0;
         foreach (string query in Dashboards.Files.SelectMany(Dashboards.Queries))
         {
-            rules.Append(System.Globalization.CultureInfo.InvariantCulture, $"  - {{record: 'query:{count++}', expr: {JsonValue.Create(query).ToJsonString()}}}\n");
+            rules.Append(
+                System.Globalization.CultureInfo.InvariantCulture,
+                $"  - {{record: 'query:{count++}', expr: {JsonValue.Create(query).ToJsonString()}}}\n");
         }
 
         count.ShouldBeGreaterThan(30);
@@ -30,7 +32,8 @@ public sealed class DashboardTests(RunningVolume volume)
     {
         IReadOnlySet<string> exported = ExportedMetrics.NamesIn(await volume.MetricsAsync(volume.Targets[0]));
         HashSet<string> shown = [.. Dashboards.Files.SelectMany(Dashboards.Queries).SelectMany(Dashboards.MetricsIn)];
-        exported.Where(n => n.StartsWith("colo_", StringComparison.Ordinal) && !n.EndsWith("_sum", StringComparison.Ordinal) && !n.EndsWith("_count", StringComparison.Ordinal))
+        exported.Where(n => n.StartsWith("colo_", StringComparison.Ordinal) && !n.EndsWith("_sum", StringComparison.Ordinal)
+            && !n.EndsWith("_count", StringComparison.Ordinal))
             .Except(shown).ShouldBeEmpty();
     }
 
@@ -59,7 +62,8 @@ public sealed class DashboardTests(RunningVolume volume)
     [Fact]
     public async Task The_ConfigMap_carries_the_files_as_they_are()
     {
-        Manifest map = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "monitoring.dashboards.enabled=true")).Single(m => m.Id == "ConfigMap/colo-operator-dashboards");
+        Manifest map = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "monitoring.dashboards.enabled=true"))
+            .Single(m => m.Id == "ConfigMap/colo-operator-dashboards");
         ((string?)map.Content["metadata"]!["labels"]!["grafana_dashboard"]).ShouldBe("1");
         JsonObject data = (JsonObject)map.Content["data"]!;
         data.Count.ShouldBe(Dashboards.Files.Count);

@@ -34,7 +34,8 @@ internal sealed class RunningPrometheus : IAsyncDisposable
     /// <returns>The first value, or null. An invalid expression fails the test.</returns>
     public async Task<double?> QueryAsync(string expression)
     {
-        using HttpResponseMessage answer = await http.GetAsync(new Uri("/api/v1/query?query=" + Uri.EscapeDataString(expression), UriKind.Relative));
+        using HttpResponseMessage answer = await http.GetAsync(
+            new Uri("/api/v1/query?query=" + Uri.EscapeDataString(expression), UriKind.Relative));
         JsonNode body = JsonNode.Parse(await answer.Content.ReadAsStringAsync())!;
         ((string?)body["status"]).ShouldBe("success", $"{expression}: {body.ToJsonString()}");
         JsonArray result = body["data"]!["result"]!.AsArray();
@@ -72,7 +73,8 @@ internal sealed class RunningPrometheus : IAsyncDisposable
             "",
         ]));
         process = RunningTool.Start("prometheus", [
-            "--config.file", folder.File("prometheus.yml"), "--storage.tsdb.path", folder.File("data"), "--web.listen-address", http.BaseAddress.Authority,
+            "--config.file", folder.File("prometheus.yml"), "--storage.tsdb.path", folder.File("data"), "--web.listen-address",
+            http.BaseAddress.Authority,
         ]);
         await Eventually.TrueAsync(IsReadyAsync, "Prometheus is ready");
     }

@@ -28,8 +28,13 @@ public sealed class DerivedFilesTests
     [Fact]
     public async Task Kustomize_makes_what_the_chart_installs()
     {
-        IReadOnlyList<Manifest> chart = [.. (await ColoChart.TemplateAsync("1.30", "--set", "tls.mode=certManager")).Where(m => m.Kind is not ("Certificate" or "Issuer"))];
-        IReadOnlyList<Manifest> kustomize = [.. Manifest.Parse((await Kustomize.BuildAsync("default")).EnsureSuccess()).Where(m => m.Kind != "Namespace")];
+        IReadOnlyList<Manifest> chart =
+        [
+            .. (await ColoChart.TemplateAsync("1.30", "--set", "tls.mode=certManager"))
+            .Where(m => m.Kind is not ("Certificate" or "Issuer")),
+        ];
+        IReadOnlyList<Manifest> kustomize =
+            [.. Manifest.Parse((await Kustomize.BuildAsync("default")).EnsureSuccess()).Where(m => m.Kind != "Namespace")];
         kustomize.Select(m => m.Id).Order(StringComparer.Ordinal).ShouldBe(chart.Select(m => m.Id).Order(StringComparer.Ordinal));
         foreach (Manifest manifest in kustomize)
         {
@@ -45,7 +50,8 @@ public sealed class DerivedFilesTests
     [Fact]
     public async Task Every_folder_of_config_builds()
     {
-        foreach (string file in Directory.GetFiles(Path.Combine(Built.Repository, "config"), "kustomization.yaml", SearchOption.AllDirectories))
+        foreach (string file in Directory.GetFiles(
+            Path.Combine(Built.Repository, "config"), "kustomization.yaml", SearchOption.AllDirectories))
         {
             string folder = Path.GetFileName(Path.GetDirectoryName(file)!);
             Manifest.Parse((await Kustomize.BuildAsync(folder)).EnsureSuccess()).ShouldNotBeEmpty(folder);

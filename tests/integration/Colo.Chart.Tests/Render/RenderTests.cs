@@ -22,7 +22,8 @@ public sealed class RenderTests
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync($"1.{minor}", minor >= 30 ? [] : ColoChart.WithoutPolicies);
 
         manifests.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe(minor >= 21 ? "policy/v1" : "policy/v1beta1");
-        string[] policies = [.. manifests.Where(m => m.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal)).Select(m => m.ApiVersion)];
+        string[] policies =
+            [.. manifests.Where(m => m.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal)).Select(m => m.ApiVersion)];
         policies.ShouldBe(Enumerable.Repeat("admissionregistration.k8s.io/v1", minor >= 30 ? 8 : 0));
     }
 
@@ -40,7 +41,8 @@ public sealed class RenderTests
             "1.20", [.. ColoChart.WithoutPolicies, "--api-versions", "monitoring.coreos.com/v1", "--api-versions", "policy/v1"]);
         old.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1beta1");
         IReadOnlyList<Manifest> recent = await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy", "--api-versions", "policy/v1beta1");
+            ColoChart.Newest, "--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy",
+            "--api-versions", "policy/v1beta1");
         recent.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1");
         recent.Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
     }
@@ -56,14 +58,17 @@ public sealed class RenderTests
     public async Task A_cluster_without_admission_policies_needs_a_decision_that_says_what_it_costs()
     {
         string refused = (await ColoChart.TryTemplateAsync("1.20")).Error;
-        refused.ShouldContain("With --set admissionPolicy.enabled=false you accept that the token of one node's agent can make any node the primary of any volume");
+        refused.ShouldContain(
+            "With --set admissionPolicy.enabled=false you accept that the token of one node's agent can make any node the primary of any "
+            + "volume");
         (await ColoChart.TemplateAsync("1.20", ColoChart.WithoutPolicies)).ShouldNotBeEmpty();
     }
 
     [Fact]
     public async Task Every_object_has_the_standard_labels()
     {
-        foreach (Manifest manifest in (await ColoChart.TemplateAsync(ColoChart.Newest, ColoChart.Everything)).Where(m => m.Kind != "CustomResourceDefinition"))
+        foreach (Manifest manifest in (await ColoChart.TemplateAsync(ColoChart.Newest, ColoChart.Everything))
+            .Where(m => m.Kind != "CustomResourceDefinition"))
         {
             JsonNode labels = manifest.Content["metadata"]!["labels"].ShouldNotBeNull(manifest.Id);
             ((string?)labels["app.kubernetes.io/name"]).ShouldBe("colo-operator", manifest.Id);
@@ -89,7 +94,8 @@ public sealed class RenderTests
     public async Task An_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set-json", """agent.pools=[{"name":"default","path":"/var/lib/colo/default"},{"name":"fast","path":"/mnt/nvme","type":"Directory"}]"""))
+            ColoChart.Newest, "--set-json",
+            """agent.pools=[{"name":"default","path":"/var/lib/colo/default"},{"name":"fast","path":"/mnt/nvme","type":"Directory"}]"""))
             .Single(m => m.Kind == "DaemonSet");
         JsonNode pod = daemonSet.Spec["template"]!["spec"]!;
         pod["volumes"]!.AsArray().Select(v => v!["hostPath"]?["path"]).Where(p => p is not null).Select(p => (string)p!)
@@ -127,7 +133,8 @@ public sealed class RenderTests
     [Fact]
     public async Task Buffers_in_an_emptyDir_are_bounded()
     {
-        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.memoryBuffer.type=emptyDir", "--set", "agent.memoryBuffer.sizeLimit=1Gi"))
+        Manifest daemonSet = (await ColoChart.TemplateAsync(
+            ColoChart.Newest, "--set", "agent.memoryBuffer.type=emptyDir", "--set", "agent.memoryBuffer.sizeLimit=1Gi"))
             .Single(m => m.Kind == "DaemonSet");
         daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Single(v => (string)v!["name"]! == "memory-buffers")!["emptyDir"]!
             .ToJsonString().ShouldBe("""{"medium":"Memory","sizeLimit":"1Gi"}""");
@@ -141,7 +148,8 @@ public sealed class RenderTests
     {
         string digest = "sha256:" + new string('a', 64);
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", "image.repository=registry.example/x/colo", "--set", "image.tag=v7", "--set", $"image.digest.agent={digest}");
+            ColoChart.Newest, "--set", "image.repository=registry.example/x/colo", "--set", "image.tag=v7",
+            "--set", $"image.digest.agent={digest}");
         ((string?)manifests.Single(m => m.Kind == "Deployment").Container["image"]).ShouldBe("registry.example/x/colo-operator:v7");
         ((string?)manifests.Single(m => m.Kind == "DaemonSet").Container["image"]).ShouldBe($"registry.example/x/colo-agent@{digest}");
     }
@@ -154,7 +162,8 @@ public sealed class RenderTests
             Testing.Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"))).ShouldHaveSingleItem();
         ((string?)rendered.Content["metadata"]!["annotations"]!["helm.sh/resource-policy"]).ShouldBe("keep");
         JsonNode.DeepEquals(rendered.Spec, source.Spec).ShouldBeTrue();
-        (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "crds.install=false")).ShouldNotContain(m => m.Kind == "CustomResourceDefinition");
+        (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "crds.install=false"))
+            .ShouldNotContain(m => m.Kind == "CustomResourceDefinition");
     }
 
     [Theory]
@@ -175,7 +184,8 @@ public sealed class RenderTests
     public async Task A_custom_issuer_issues_both_certificates()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", "tls.mode=certManager", "--set", "tls.issuerRef.name=corp", "--set", "tls.issuerRef.kind=ClusterIssuer");
+            ColoChart.Newest, "--set", "tls.mode=certManager", "--set", "tls.issuerRef.name=corp",
+            "--set", "tls.issuerRef.kind=ClusterIssuer");
         manifests.ShouldNotContain(m => m.Kind == "Issuer");
         Manifest[] certificates = [.. manifests.Where(m => m.Kind == "Certificate")];
         certificates.Select(c => (string)c.Spec["dnsNames"]![0]!).ShouldBe(["colo-operator", "colo-agent"]);
@@ -191,7 +201,8 @@ public sealed class RenderTests
         manifests.Single(m => m.Kind == "DaemonSet").Arguments.ShouldContain("--guest-tls=auto");
         IReadOnlyList<Manifest> without = await ColoChart.TemplateAsync(ColoChart.Newest);
         without.Single(m => m.Kind == "Deployment").Arguments.ShouldNotContain(a => a.StartsWith("--guest-tcp", StringComparison.Ordinal));
-        without.Single(m => m.Kind == "DaemonSet").Arguments.ShouldNotContain(a => a.StartsWith("--guest-listen", StringComparison.Ordinal));
+        without.Single(m => m.Kind == "DaemonSet").Arguments
+            .ShouldNotContain(a => a.StartsWith("--guest-listen", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -202,7 +213,8 @@ public sealed class RenderTests
         daemonSet.Arguments.ShouldContain("--guest-socket-mode=0660");
         daemonSet.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"]!.ToJsonString().ShouldBe("[107]");
 
-        Manifest rootOnly = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestSocket.group=null")).Single(m => m.Kind == "DaemonSet");
+        Manifest rootOnly = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestSocket.group=null"))
+            .Single(m => m.Kind == "DaemonSet");
         rootOnly.Arguments.ShouldNotContain(a => a.StartsWith("--guest-socket-group", StringComparison.Ordinal));
         rootOnly.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"].ShouldBeNull();
     }
@@ -228,7 +240,8 @@ public sealed class RenderTests
         manifests.ShouldNotContain(m => m.Kind == "ConfigMap");
         manifests.Single(m => m.Id == "Secret/colo-operator-authority").Content["data"]!.AsObject().Select(d => d.Key).ShouldBe(["ca.crt"]);
         JsonArray volumes = manifests.Single(m => m.Kind == "DaemonSet").Spec["template"]!["spec"]!["volumes"]!.AsArray();
-        volumes.Where(v => v!["secret"] is not null).Select(v => (string)v!["secret"]!["secretName"]!).ShouldBe(["colo-operator-authority"]);
+        volumes.Where(v => v!["secret"] is not null).Select(v => (string)v!["secret"]!["secretName"]!)
+            .ShouldBe(["colo-operator-authority"]);
     }
 
     [Fact]
@@ -246,7 +259,8 @@ public sealed class RenderTests
     public async Task An_alert_that_is_switched_off_is_left_out()
     {
         Manifest rule = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", "monitoring.prometheusRule.enabled=true", "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
+            ColoChart.Newest, "--set", "monitoring.prometheusRule.enabled=true",
+            "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
             .Single(m => m.Kind == "PrometheusRule");
         string[] alerts = [.. rule.Spec["groups"]!.AsArray().SelectMany(g => g!["rules"]!.AsArray()).Select(r => (string)r!["alert"]!)];
         alerts.Length.ShouldBe(10);

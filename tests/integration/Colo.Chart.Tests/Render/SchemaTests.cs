@@ -77,7 +77,8 @@ public sealed class SchemaTests
             schema = (JsonObject)root["definitions"]![((string)reference!).Split('/')[^1]]!;
         }
 
-        if (schema["properties"] is not JsonObject properties || path.EndsWith("/resources", StringComparison.Ordinal) || path == "/tls/issuerRef")
+        if (schema["properties"] is not JsonObject properties || path.EndsWith("/resources", StringComparison.Ordinal)
+            || path == "/tls/issuerRef")
         {
             return;
         }

@@ -47,6 +47,7 @@ public sealed class ClusterVolumeTests
             ["metadata"] = new JsonObject { ["name"] = name, ["namespace"] = "vms", ["uid"] = name },
             ["spec"] = JsonNode.Parse(spec),
         };
-        return new ClusterVolume(new Resource<JsonObject>(new V1ObjectMeta { Name = name, NamespaceProperty = "vms", Uid = name, ResourceVersion = version }, document));
+        return new ClusterVolume(new Resource<JsonObject>(
+            new V1ObjectMeta { Name = name, NamespaceProperty = "vms", Uid = name, ResourceVersion = version }, document));
     }
 }

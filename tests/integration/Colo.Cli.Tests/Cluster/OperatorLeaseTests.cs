@@ -12,7 +12,8 @@ public sealed class OperatorLeaseTests
         OperatorLease.Evaluate([Lease("1")], [Lease("2")], Long).Runs.ShouldBe(true);
 
     [Fact]
-    public void One_that_was_made_meanwhile_is_an_operator_that_runs() => OperatorLease.Evaluate([], [Lease("1")], Long).Runs.ShouldBe(true);
+    public void One_that_was_made_meanwhile_is_an_operator_that_runs() =>
+        OperatorLease.Evaluate([], [Lease("1")], Long).Runs.ShouldBe(true);
 
     [Fact]
     public void One_that_did_not_change_for_longer_than_its_duration_is_a_dead_operator() =>
@@ -36,7 +37,8 @@ public sealed class OperatorLeaseTests
     public void A_status_that_no_operator_keeps_up_to_date_says_how_old_it_is()
     {
         DateTimeOffset now = DateTimeOffset.UtcNow;
-        OperatorLease.Warning([Renewed(now.AddMinutes(-12))], now).ShouldNotBeNull().ShouldStartWith("No operator runs. This status is 12m0s old.");
+        OperatorLease.Warning([Renewed(now.AddMinutes(-12))], now).ShouldNotBeNull()
+            .ShouldStartWith("No operator runs. This status is 12m0s old.");
         OperatorLease.Warning([Renewed(now.AddSeconds(-5), holder: "")], now).ShouldNotBeNull("its operator ended in order");
         OperatorLease.Warning([Renewed(now.AddMinutes(-12)), Renewed(now.AddSeconds(-2))], now).ShouldBeNull("another one runs");
         OperatorLease.Warning([Renewed(now.AddSeconds(-40))], now).ShouldBeNull("the clocks may differ by that");

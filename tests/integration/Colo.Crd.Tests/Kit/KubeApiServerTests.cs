@@ -23,7 +23,8 @@ public sealed class KubeApiServerTests(OldestKubernetes oldest)
 
         await kube.Admin.OutputAsync("create", "role", "readers", "--verb=list", "--resource=configmaps", "-n", space);
         await kube.Admin.OutputAsync("create", "rolebinding", "readers", "--role=readers", "--group=readers", "-n", space);
-        await Eventually.TrueAsync(async () => (await reader.RunAsync("get", "configmaps", "-n", space)).ExitCode == 0, "the binding takes effect");
+        await Eventually.TrueAsync(
+            async () => (await reader.RunAsync("get", "configmaps", "-n", space)).ExitCode == 0, "the binding takes effect");
     }
 
     [Fact]
@@ -33,7 +34,8 @@ public sealed class KubeApiServerTests(OldestKubernetes oldest)
         await Should.ThrowAsync<HttpRequestException>(() => kube.Server.KubeconfigForServiceAccountAsync(space, "agent"));
         await kube.Admin.OutputAsync("create", "serviceaccount", "agent", "-n", space);
         Kubectl agent = kube.Server.KubectlFor(await kube.Server.KubeconfigForServiceAccountAsync(space, "agent"));
-        (await agent.RunAsync("get", "nodes")).Error.ShouldContain($"User \"system:serviceaccount:{space}:agent\" cannot list resource \"nodes\"");
+        (await agent.RunAsync("get", "nodes")).Error
+            .ShouldContain($"User \"system:serviceaccount:{space}:agent\" cannot list resource \"nodes\"");
     }
 
     [Fact]
@@ -72,7 +74,8 @@ public sealed class KubeApiServerTests(OldestKubernetes oldest)
         string place = System.Text.Json.Nodes.JsonNode.Parse(first)!["metadata"]!["continue"]!.GetValue<string>();
         await kube.Admin.OutputAsync("create", "configmap", "c", "-n", space);
         await kube.Server.CompactAsync();
-        ToolResult gone = await kube.Admin.RunAsync("get", "--raw", $"/api/v1/namespaces/{space}/configmaps?limit=1&continue={Uri.EscapeDataString(place)}");
+        ToolResult gone = await kube.Admin.RunAsync(
+            "get", "--raw", $"/api/v1/namespaces/{space}/configmaps?limit=1&continue={Uri.EscapeDataString(place)}");
         gone.ExitCode.ShouldNotBe(0);
         gone.Error.ShouldContain("too old");
     }

@@ -79,7 +79,8 @@ internal sealed class ApiProxy : IAsyncDisposable
 
     private async Task PassOnAsync(HttpListenerContext context)
     {
-        using HttpRequestMessage request = new(new HttpMethod(context.Request.HttpMethod), new Uri(server.BaseUri, context.Request.RawUrl!));
+        using HttpRequestMessage request = new(
+            new HttpMethod(context.Request.HttpMethod), new Uri(server.BaseUri, context.Request.RawUrl!));
         if (context.Request.HasEntityBody)
         {
             request.Content = new StreamContent(context.Request.InputStream);

@@ -14,7 +14,8 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     /// <summary>The initial nodes.</summary>
     protected virtual IReadOnlyList<string> Letters => ["a", "b"];
 
-    public virtual async ValueTask InitializeAsync() => Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), Letters);
+    public virtual async ValueTask InitializeAsync() =>
+        Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), Letters);
 
     protected OperatorProcess StartOperator(params IReadOnlyList<string> more)
     {

@@ -125,7 +125,8 @@ internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : 
 
 internal sealed class MortalClient(Colo.Contracts.Agent.AgentClient inner, Mortality mortality) : Colo.Contracts.Agent.AgentClient
 {
-    public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) => inner.StatusAsync(request, options);
+    public override AsyncUnaryCall<StatusReply> StatusAsync(StatusRequest request, CallOptions options) =>
+        inner.StatusAsync(request, options);
 
     public override AsyncUnaryCall<CheckPromotionReply> CheckPromotionAsync(CheckPromotionRequest request, CallOptions options) =>
         inner.CheckPromotionAsync(request, options);

@@ -57,7 +57,9 @@ internal static class ReportPicture
     {
         string unit = result.Job.IsThroughput ? "MiB/s" : "IOPS";
         return new Bar(
-            result.Stack, result.Rate, Say($"{result.Rate:N0} {unit}, p99 {result.Median.P99Microseconds:N0} us, CPU {result.Median.ServerCpuMicrosecondsPerRequest:N1} us"));
+            result.Stack, result.Rate,
+            Say($"{result.Rate:N0} {unit}, p99 {result.Median.P99Microseconds:N0} us, ")
+            + Say($"CPU {result.Median.ServerCpuMicrosecondsPerRequest:N1} us"));
     }
 
     private static string Say(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);

@@ -18,7 +18,8 @@ internal static class KubeconfigFile
             $$"""
             apiVersion: v1
             kind: Config
-            clusters: [{name: test, cluster: {server: "{{server.GetLeftPart(UriPartial.Authority)}}", certificate-authority-data: {{Base64(authorityPem)}} } }]
+            clusters: [{name: test, cluster: {server: "{{server.GetLeftPart(UriPartial.Authority)}}",
+              certificate-authority-data: {{Base64(authorityPem)}} } }]
             users: [{name: test, user: { {{credentials}} } }]
             contexts: [{name: test, context: {cluster: test, user: test, namespace: default} }]
             current-context: test

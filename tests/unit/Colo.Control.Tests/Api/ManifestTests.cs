@@ -44,7 +44,8 @@ public sealed class ManifestTests
     [InlineData("  failover: {police: Manual}", 6, "spec.failover.police", "did you mean policy?")]
     [InlineData("  failover: Automatic", 6, "spec.failover", "must be a mapping")]
     [InlineData("  resync: {maxBytesPerSecond: fast}", 6, "spec.resync.maxBytesPerSecond", "not a whole number")]
-    [InlineData("  placement: {primaryNode: a, secondaryNode: a}", 6, "spec.placement.secondaryNode", "must differ from placement.primaryNode")]
+    [InlineData(
+        "  placement: {primaryNode: a, secondaryNode: a}", 6, "spec.placement.secondaryNode", "must differ from placement.primaryNode")]
     [InlineData("  source: {url: x}", 6, "spec.source", "is not supported by this version")]
     [InlineData("  mode: Colo\n  failover: {recoveryPoint: LatestWrite}", 7, "spec.failover.recoveryPoint", "must be LastCheckpoint")]
     public void A_wrong_field_is_named_with_its_line_and_what_is_allowed(string lines, int line, string path, string message)
@@ -95,7 +96,8 @@ public sealed class ManifestTests
     {
         ReplicatedVolume volume = VolumeManifest.Parse(Smallest).Single();
 
-        VolumeDocument.ToJson(VolumeDocument.FromJson<ReplicatedVolume>(VolumeDocument.ToJson(volume))).ShouldBe(VolumeDocument.ToJson(volume));
+        VolumeDocument.ToJson(VolumeDocument.FromJson<ReplicatedVolume>(VolumeDocument.ToJson(volume)))
+            .ShouldBe(VolumeDocument.ToJson(volume));
     }
 
     [Fact]

@@ -48,7 +48,8 @@ public sealed class ReplicaSettingsTests
 
     [Fact]
     public void The_agent_rejects_settings_that_would_not_fit_its_state_file() =>
-        Should.Throw<JsonException>(() => ReplicaSettings.Parse($$"""{"a": "{{new string('x', 4096)}}"}""")).Message.ShouldContain("at most");
+        Should.Throw<JsonException>(() => ReplicaSettings.Parse($$"""{"a": "{{new string('x', 4096)}}"}""")).Message
+            .ShouldContain("at most");
 
     [Fact]
     public void Settings_of_another_version_get_defaults_and_are_stored_with_their_unknown_fields()

@@ -11,7 +11,8 @@ internal static class AgentFaults
     {
         bool answers = await AgentUnderTest.AnswersAsync(agent.Client, DateTime.UtcNow.AddSeconds(5));
         string log = agent.Log;
-        return $"{agent.Node}: process {(agent.HasExited ? "ended" : "runs")}, {(answers ? "answers" : "does not answer")} the test; the feed says " +
+        return $"{agent.Node}: process {(agent.HasExited ? "ended" : "runs")}, {(answers ? "answers" : "does not answer")} the test; "
+            + "the feed says " +
             $"'{feed.Describe(agent.Node).Fault ?? "it answers"}'; its log ends\n{log[Math.Max(0, log.Length - 6000)..]}";
     }
 

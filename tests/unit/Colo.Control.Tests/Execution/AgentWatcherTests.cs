@@ -26,7 +26,8 @@ public sealed class AgentWatcherTests
 
         changes.Clear();
         await agent.KillAsync();
-        await Eventually.TrueAsync(() => changes.Contains(new AgentChange("node-a", null)) && !watcher.Describe("node-a").Answers, "its silence is announced");
+        await Eventually.TrueAsync(
+            () => changes.Contains(new AgentChange("node-a", null)) && !watcher.Describe("node-a").Answers, "its silence is announced");
         await Eventually.TrueAsync(() => watcher.Describe("node-a").SilentFor > TimeSpan.FromSeconds(1), "silence grows");
         await agent.StartAsync();
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard again");
@@ -44,7 +45,8 @@ public sealed class AgentWatcherTests
 
         await agent.SignalAsync("STOP");
         await Eventually.TrueAsync(() => !watcher.Describe("node-a").Answers, "silent");
-        watcher.Describe("node-a").SilentFor.ShouldBeGreaterThan(TimeSpan.FromSeconds(1), "silence counts from its last word, not from when it was noticed");
+        watcher.Describe("node-a").SilentFor
+            .ShouldBeGreaterThan(TimeSpan.FromSeconds(1), "silence counts from its last word, not from when it was noticed");
         await agent.SignalAsync("CONT");
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard again");
     }
@@ -65,7 +67,8 @@ public sealed class AgentWatcherTests
         {
             Volume = new VolumeRef { Uid = Uid, Term = 1 }, Name = "v", Namespace = "test", Role = Role.Primary, SizeBytes = 4 << 20,
         });
-        await Eventually.TrueAsync(() => watcher.NodesOf(Uid).Contains("node-a") && changes.Contains(new AgentChange("node-a", Uid)), "seen");
+        await Eventually.TrueAsync(
+            () => watcher.NodesOf(Uid).Contains("node-a") && changes.Contains(new AgentChange("node-a", Uid)), "seen");
         (await watcher.LookAsync(Uid, ["node-a"], CancellationToken.None)).Single().Volume!.Role.ShouldBe(Role.Primary);
 
         changes.Clear();
@@ -79,7 +82,8 @@ public sealed class AgentWatcherTests
         await using AgentWatcher watcher = NewWatcher();
         watcher.Set("node-a", "unix:/nowhere/grpc.sock");
         await Eventually.TrueAsync(
-            () => watcher.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5), "silence grows from when it was first told of");
+            () => watcher.Describe("node-a") is { Fault: not null } node && node.SilentFor > TimeSpan.FromSeconds(5),
+            "silence grows from when it was first told of");
 
         watcher.HeardFrom("node-a");
 
@@ -133,7 +137,8 @@ public sealed class AgentWatcherTests
         await using AgentWatcher watcher = NewWatcher(new AgentWatcherOptions { PollInterval = TimeSpan.FromMilliseconds(20) });
         watcher.Set("node-a", busy.Address);
 
-        await Eventually.TrueAsync(() => busy.Service.Polls > 5 && busy.Service.Streams > 0 && watcher.Describe("node-a").Answers, "polled");
+        await Eventually.TrueAsync(
+            () => busy.Service.Polls > 5 && busy.Service.Streams > 0 && watcher.Describe("node-a").Answers, "polled");
         busy.Service.NoStreamLeft = false;
         int tried = busy.Service.Streams;
         await Eventually.TrueAsync(() => busy.Service.Streams > tried, "a stream is tried again");
@@ -149,7 +154,8 @@ public sealed class AgentWatcherTests
         watcher.Set("node-a", agent.Address);
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
-        Task<IReadOnlyList<ObservedAgent>>[] asked = [.. Enumerable.Range(0, 40).Select(i => watcher.AskAsync($"v{i}", ["node-a"], CancellationToken.None))];
+        Task<IReadOnlyList<ObservedAgent>>[] asked =
+            [.. Enumerable.Range(0, 40).Select(i => watcher.AskAsync($"v{i}", ["node-a"], CancellationToken.None))];
 
         await Eventually.TrueAsync(() => asked.Count(a => a.IsCompleted) == 32, "all but 8 have gone on");
         agent.Service.Questions.ShouldBe(8);
@@ -169,10 +175,12 @@ public sealed class AgentWatcherTests
     {
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
         await using FakeAgent honest = await FakeAgent.StartAsync(apiLevel: 2);
-        honest.Service.Volumes = [.. Enumerable.Range(0, 256).Select(i => new VolumeStatus { Uid = $"v{i}", Fault = new string('f', 4000) })];
+        honest.Service.Volumes =
+            [.. Enumerable.Range(0, 256).Select(i => new VolumeStatus { Uid = $"v{i}", Fault = new string('f', 4000) })];
         await using AgentWatcher watcher = NewWatcher();
         watcher.Set("honest", honest.Address);
-        await Eventually.TrueAsync(() => watcher.NodesOf("v255").Contains("honest"), "an agent with many volumes and long messages is heard");
+        await Eventually.TrueAsync(
+            () => watcher.NodesOf("v255").Contains("honest"), "an agent with many volumes and long messages is heard");
 
         switch (what)
         {
@@ -190,7 +198,8 @@ public sealed class AgentWatcherTests
                 break;
             default:
                 hostile.Service.Words = Enumerable.Range(0, int.MaxValue)
-                    .Select(i => new WatchEvent { Status = new VolumeStatus { Uid = $"n{i}", FormerContents = { new string('x', 15_000) } } });
+                    .Select(
+                        i => new WatchEvent { Status = new VolumeStatus { Uid = $"n{i}", FormerContents = { new string('x', 15_000) } } });
                 break;
         }
 
@@ -200,7 +209,8 @@ public sealed class AgentWatcherTests
         watcher.Describe("hostile").Answers.ShouldBeFalse();
         watcher.Describe("hostile").Volumes.Count.ShouldBeLessThan(600);
         watcher.Describe("honest").Answers.ShouldBeTrue();
-        watcher.Describe("honest").Volumes.ShouldAllBe(v => v.Fault.Length < 700, "texts are cut, because the volume's object must hold them");
+        watcher.Describe("honest").Volumes
+            .ShouldAllBe(v => v.Fault.Length < 700, "texts are cut, because the volume's object must hold them");
     }
 
     [Fact]
@@ -212,7 +222,8 @@ public sealed class AgentWatcherTests
             bytes.Change(0, ReportLimits.MaxBytesPerAgent);
         }
 
-        Should.Throw<InvalidDataException>(() => bytes.Change(0, ReportLimits.MaxBytesPerAgent)).Message.ShouldContain("more than its share");
+        Should.Throw<InvalidDataException>(() => bytes.Change(0, ReportLimits.MaxBytesPerAgent)).Message
+            .ShouldContain("more than its share");
         bytes.Change(0, ReportLimits.MaxBytes / 64);
         Should.Throw<InvalidDataException>(() => bytes.Change(ReportLimits.MaxBytes / 64, (ReportLimits.MaxBytes / 64) + 1));
     }
@@ -226,7 +237,8 @@ public sealed class AgentWatcherTests
         using X509Certificate2 expired = ours.Issue("colo-agent", DateTimeOffset.UtcNow.AddMinutes(-1));
         using X509Certificate2 foreign = theirs.Issue("colo-agent", DateTimeOffset.UtcNow.AddDays(1));
         using X509Certificate2 me = ours.Issue("colo-operator", DateTimeOffset.UtcNow.AddDays(1));
-        CertificateSet own = CertificateSet.Parse(me.ExportCertificatePem(), me.GetRSAPrivateKey()!.ExportPkcs8PrivateKeyPem(), ours.Certificate.ExportCertificatePem());
+        CertificateSet own = CertificateSet.Parse(
+            me.ExportCertificatePem(), me.GetRSAPrivateKey()!.ExportPkcs8PrivateKeyPem(), ours.Certificate.ExportCertificatePem());
         AgentWatcherOptions options = new() { Tls = new(() => own) };
         using X509Certificate2 named = ours.Issue("node-n.colo-agent", DateTimeOffset.UtcNow.AddDays(1));
 
@@ -255,7 +267,8 @@ public sealed class AgentWatcherTests
     private static Task FaultAsync(AgentWatcher watcher, string node, string text) =>
         Eventually.TrueAsync(() => watcher.Describe(node).Fault?.Contains(text, StringComparison.Ordinal) == true, $"{node}: {text}");
 
-    private static AgentWatcher NewWatcher(AgentWatcherOptions? options = null) => new(options ?? new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
+    private static AgentWatcher NewWatcher(AgentWatcherOptions? options = null) =>
+        new(options ?? new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
 
     private sealed class Authority : IDisposable
     {
@@ -277,7 +290,8 @@ public sealed class AgentWatcherTests
             SubjectAlternativeNameBuilder names = new();
             names.AddDnsName(name);
             request.CertificateExtensions.Add(names.Build());
-            using X509Certificate2 issued = request.Create(Certificate, DateTimeOffset.UtcNow.AddDays(-2), until, RandomNumberGenerator.GetBytes(8));
+            using X509Certificate2 issued = request.Create(
+                Certificate, DateTimeOffset.UtcNow.AddDays(-2), until, RandomNumberGenerator.GetBytes(8));
             using X509Certificate2 whole = issued.CopyWithPrivateKey(own);
             return X509CertificateLoader.LoadPkcs12(whole.Export(X509ContentType.Pkcs12), null);
         }

@@ -34,7 +34,8 @@ public sealed class CheckpointTests
         await volume[primary].KillAsync();
         ChangeToColo(volume);
         await volume.UntilAsync(
-            r => r.Plan!.State == VolumeState.PrimaryLost && r.Status.Message.Contains("--recovery-point LatestWrite", StringComparison.Ordinal),
+            r => r.Plan!.State == VolumeState.PrimaryLost
+                && r.Status.Message.Contains("--recovery-point LatestWrite", StringComparison.Ordinal),
             "the status says what a person can do");
         volume.Record.Primary.ShouldBe(primary);
 
@@ -56,8 +57,10 @@ public sealed class CheckpointTests
 
     private static void ChangeToColo(VolumeFixture volume) => volume.Volume = volume.Volume with
     {
-        Spec = volume.Volume.Spec with { Mode = VolumeMode.Colo, Checkpoint = new CheckpointSpec { Interval = Duration.FromSeconds(3600) } },
+        Spec =
+            volume.Volume.Spec with { Mode = VolumeMode.Colo, Checkpoint = new CheckpointSpec { Interval = Duration.FromSeconds(3600) } },
     };
 
-    private static bool IsReady(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool IsReady(VolumeOutcome outcome) =>
+        outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

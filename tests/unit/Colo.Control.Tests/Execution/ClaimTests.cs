@@ -55,12 +55,14 @@ public sealed class ClaimTests
         [
             new VolumeStatus
             {
-                Uid = VolumeFixture.Uid, Node = before.Secondary, Role = Role.Secondary, State = ReplicaState.Running, Term = 1, HighestTerm = term,
+                Uid = VolumeFixture.Uid, Node = before.Secondary, Role = Role.Secondary, State = ReplicaState.Running, Term = 1,
+                HighestTerm = term,
                 RecordId = before.RecordId, RecordRevision = revision, SizeBytes = 16 << 20, Generation = "hostile",
             },
         ];
         volume.Watcher.Set(before.Secondary, hostile.Address);
-        await Eventually.TrueAsync(() => volume.Watcher.Describe(before.Secondary).Volumes.Any(v => v.Generation == "hostile"), "the report is heard");
+        await Eventually.TrueAsync(
+            () => volume.Watcher.Describe(before.Secondary).Volumes.Any(v => v.Generation == "hostile"), "the report is heard");
 
         for (int round = 0; round < 10; round++)
         {
@@ -78,7 +80,8 @@ public sealed class ClaimTests
         [
             new VolumeStatus
             {
-                Uid = VolumeFixture.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Alone, Term = 1000, HighestTerm = 1000, RecordId = recordId,
+                Uid = VolumeFixture.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Alone, Term = 1000, HighestTerm = 1000,
+                RecordId = recordId,
                 RecordRevision = 1000, SecondaryState = SecondaryState.Stale, SizeBytes = 16 << 20,
             },
         ];

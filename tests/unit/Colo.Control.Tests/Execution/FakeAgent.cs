@@ -19,7 +19,8 @@ internal sealed class FakeAgent : IAsyncDisposable
 
     private FakeAgent(WebApplication app) => this.app = app;
 
-    public string Address => app.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.Single().Split("//")[1];
+    public string Address =>
+        app.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.Single().Split("//")[1];
 
     public FakeService Service => app.Services.GetRequiredService<FakeService>();
 

@@ -16,7 +16,8 @@ public sealed class MovedCopyTests
         await volume.UntilAsync(_ => volume.Record.Secondary != former, "the copy gets another node");
         await DieAtTenPercentAsync(volume, primary);
         await volume.UntilAsync(
-            r => r.Status.Message.Contains($"{former} holds a complete older copy", StringComparison.Ordinal), "the status says which copy can be used");
+            r => r.Status.Message.Contains($"{former} holds a complete older copy", StringComparison.Ordinal),
+            "the status says which copy can be used");
         await ForceAsync(volume);
 
         volume.Record.Primary.ShouldBe(former);
@@ -56,7 +57,8 @@ public sealed class MovedCopyTests
 
     private static async Task ForceAsync(VolumeFixture volume)
     {
-        volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(volume.Record.Term, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+        volume.Intent =
+            VolumeIntent.None with { Failover = new FailoverRequest(volume.Record.Term, null, VolumeFixture.Uid, AcceptDataLoss: true) };
         await volume.UntilAsync(_ => volume.Settled.Any(s => s.Verb == RequestVerb.Failover), "the request is answered");
         volume.Settled.Last(s => s.Verb == RequestVerb.Failover).Done.ShouldBeTrue(volume.Settled[^1].Message);
     }

@@ -60,7 +60,8 @@ public sealed class RecordTests
         volume.Record.RecordId.ShouldBe(before.RecordId);
         volume.Record.Revision.ShouldBeGreaterThan(before.Revision);
         (volume.Record.Term, volume.Record.Primary).ShouldBe((before.Term, before.Primary));
-        new[] { await GenerationAsync(volume, "node-a"), await GenerationAsync(volume, "node-b") }.ShouldBe(copies, "neither copy was made anew");
+        new[] { await GenerationAsync(volume, "node-a"), await GenerationAsync(volume, "node-b") }
+            .ShouldBe(copies, "neither copy was made anew");
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
@@ -71,7 +72,8 @@ public sealed class RecordTests
         await volume.UntilProtectedAsync();
         string copy = volume.Record.Secondary;
         volume.Excluded.Add(copy);
-        VolumeOutcome paused = await volume.UntilAsync(r => r.Seen.Record is { } record && record.Secondary != copy, "the second copy moves");
+        VolumeOutcome paused = await volume.UntilAsync(
+            r => r.Seen.Record is { } record && record.Secondary != copy, "the second copy moves");
         VolumeAction delete = new VolumeAction.DeleteReplica(copy, paused.Seen.Record!.Term, paused.Seen.Record);
 
         volume.Excluded.Clear();
@@ -133,11 +135,13 @@ public sealed class RecordTests
         await Guest.WriteAsync(volume.GuestUri(), 0x45);
         await volume[former].StartAsync();
         await volume.UntilAsync(
-            r => r.Status.Message.Contains($"{former} is refused: it served alone under term 1", StringComparison.Ordinal), "the status names the copy");
+            r => r.Status.Message.Contains($"{former} is refused: it served alone under term 1", StringComparison.Ordinal),
+            "the status names the copy");
 
         volume.Volume.Status!.Phase.ShouldBe(VolumePhase.Degraded);
         byte[] block = new byte[4096];
-        await using (FileStream disk = new(Path.Combine(volume[former].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Read, FileShare.ReadWrite))
+        await using (FileStream disk = new(
+            Path.Combine(volume[former].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Read, FileShare.ReadWrite))
         {
             await disk.ReadExactlyAsync(block);
         }
@@ -164,7 +168,8 @@ public sealed class RecordTests
         Directory.Move(primary.PoolDirectory, primary.PoolDirectory + "-unmounted");
         await primary.StartAsync();
         await volume[first.Secondary].StartAsync();
-        await volume.UntilAsync(r => r.Events.Any(e => e.Failed && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
+        await volume.UntilAsync(
+            r => r.Events.Any(e => e.Failed && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
         (await primary.FindStatusAsync(VolumeFixture.Uid)).ShouldBeNull();
 
         await primary.KillAsync();

@@ -21,7 +21,8 @@ public sealed class RepairTests
         await volume.UntilProtectedAsync();
 
         await volume[primary].KillAsync();
-        await volume.UntilAsync(r => volume.Record.Primary == secondary && r.Status.Endpoint?.Uri is not null, "the rebuilt copy takes over");
+        await volume.UntilAsync(
+            r => volume.Record.Primary == secondary && r.Status.Endpoint?.Uri is not null, "the rebuilt copy takes over");
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
@@ -47,7 +48,8 @@ public sealed class RepairTests
         await volume[former].StartAsync();
         await volume.UntilProtectedAsync();
 
-        volume.Settled.Last(s => s.Done).Message.ShouldContain($"{former} cannot be reached: writes that it acknowledges until it reads the record are lost");
+        volume.Settled.Last(s => s.Done).Message
+            .ShouldContain($"{former} cannot be reached: writes that it acknowledges until it reads the record are lost");
         (await volume[forced].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
         await Guest.ExpectAsync(volume.GuestUri(), 0);
     }

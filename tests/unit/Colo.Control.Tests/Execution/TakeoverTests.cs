@@ -80,7 +80,8 @@ public sealed class TakeoverTests
         volume[target].ForbidState(VolumeFixture.Uid);
         await volume[primary].KillAsync();
         await volume.UntilAsync(
-            r => r.Status.Message.Contains("replica.state: cannot be written", StringComparison.Ordinal), "the status says why the candidate refuses");
+            r => r.Status.Message.Contains("replica.state: cannot be written", StringComparison.Ordinal),
+            "the status says why the candidate refuses");
         volume.Record.Primary.ShouldBe(primary);
         await volume[primary].StartAsync();
         await volume.UntilAsync(IsReady, "the primary serves again");
@@ -115,5 +116,6 @@ public sealed class TakeoverTests
             }
         };
 
-    private static bool IsReady(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool IsReady(VolumeOutcome outcome) =>
+        outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

@@ -13,13 +13,15 @@ public sealed class VerifyTests
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x71);
         await using (FileStream disk = new(
-            Path.Combine(volume[volume.Record.Secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Write, FileShare.ReadWrite))
+            Path.Combine(volume[volume.Record.Secondary].PoolDirectory, VolumeFixture.Uid, "disk.raw"), FileMode.Open, FileAccess.Write,
+            FileShare.ReadWrite))
         {
             disk.WriteByte(0x72);
         }
 
         volume.Intent = VolumeIntent.None with { Verify = "mine" };
-        VerifyStatus done = (await volume.UntilAsync(r => r.Status.Verify is { Id: "mine", State: VerifyState.Completed }, "verified")).Status.Verify!;
+        VerifyStatus done = (await volume.UntilAsync(r => r.Status.Verify is { Id: "mine", State: VerifyState.Completed }, "verified"))
+            .Status.Verify!;
 
         volume.Settled.Single(s => s.Verb == RequestVerb.Verify).Done.ShouldBeTrue();
         done.DifferentBytes.Bytes.ShouldBe(64 << 10);
@@ -48,7 +50,8 @@ public sealed class VerifyTests
         volume.Settled.Last(s => s.Verb == RequestVerb.Verify).Message.ShouldContain("another verify has been running since");
 
         await volume[volume.Record.Primary].KillAsync();
-        VolumeOutcome after = await volume.UntilAsync(r => r.Status.Verify is { Id: "slow", State: VerifyState.Interrupted }, "interrupted");
+        VolumeOutcome after = await volume.UntilAsync(
+            r => r.Status.Verify is { Id: "slow", State: VerifyState.Interrupted }, "interrupted");
         after.Status.Verify!.LastCompleted.ShouldBeNull();
     }
 
@@ -63,7 +66,8 @@ public sealed class VerifyTests
         await volume.UntilAsync(r => r.Status.Verify is { Id: "slow", State: VerifyState.Running, Percent: > 0 }, "a slow verify runs");
 
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Verify = new VerifySpec { MaxBytesPerSecond = 0 } } };
-        VolumeOutcome done = await volume.UntilAsync(r => r.Status.Verify is { Id: "slow", State: VerifyState.Completed }, "it is fast now");
+        VolumeOutcome done = await volume.UntilAsync(
+            r => r.Status.Verify is { Id: "slow", State: VerifyState.Completed }, "it is fast now");
         done.Status.Verify!.DifferentBytes.Bytes.ShouldBe(0);
     }
 }

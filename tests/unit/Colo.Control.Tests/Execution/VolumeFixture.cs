@@ -43,7 +43,9 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public TimeSpan? DeadNodeGrace { get; init; }
 
-    /// <summary>Called by the reconciler's store after each change that the reconciler made to the record, before the reconciler does anything else.</summary>
+    /// <summary>
+    /// Called by the reconciler's store after each change that the reconciler made to the record, before the reconciler does anything else.
+    /// </summary>
     public Func<VolumeRecord, Task>? RecordChanged { get; set; }
 
     /// <summary>Nodes that the simulated node list reports as cordoned.</summary>
@@ -157,9 +159,11 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// <summary>Carries out single actions, as a leader does that decided on them earlier.</summary>
     public ActionExecutor Executor() => new(Uid, Volume, Options, Watcher, Records);
 
-    private ReconcilerOptions Options => new() { Arbiter = ArbiterLocation.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
+    private ReconcilerOptions Options =>
+        new() { Arbiter = ArbiterLocation.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
 
-    private VolumeReconciler NewReconciler() => new(Uid, Watcher, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
+    private VolumeReconciler NewReconciler() =>
+        new(Uid, Watcher, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 
     private NodeFacts Facts(string node)
     {
@@ -169,7 +173,8 @@ internal sealed class VolumeFixture : IAsyncDisposable
             AgentAnswers = agent.Answers,
             Schedulable = !Cordoned.Contains(node),
             Excluded = Excluded.Contains(node),
-            Pools = (agent.Status?.Pools ?? []).ToDictionary(p => p.Name, p => new PoolFacts(p.FreeBytes, p.Healthy), StringComparer.Ordinal),
+            Pools = (agent.Status?.Pools ?? []).ToDictionary(
+                p => p.Name, p => new PoolFacts(p.FreeBytes, p.Healthy), StringComparer.Ordinal),
         };
     }
 }
@@ -195,17 +200,20 @@ internal sealed class WatchedRecord(IVolumeRecordStore inner, Func<Func<VolumeRe
 internal static class Guest
 {
     public static async Task WriteAsync(string uri, byte pattern, int lengthMebibytes = 1) =>
-        (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", $"write -P {pattern} 0 {lengthMebibytes}M", "-c", "flush", uri)).EnsureSuccess().ShouldContain("wrote ");
+        (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", $"write -P {pattern} 0 {lengthMebibytes}M", "-c", "flush", uri)).EnsureSuccess()
+            .ShouldContain("wrote ");
 
     /// <summary>One connection that writes the first MiB, a block at a time, for some seconds.</summary>
     public static RunningTool WriteForAWhile(string uri, byte pattern)
     {
         const int blocks = 256;
-        IEnumerable<string> commands = Enumerable.Range(0, 3 * blocks).SelectMany(i => new[] { "-c", $"write -P {pattern} {i % blocks * 4}k 4k", "-c", "sleep 10" });
+        IEnumerable<string> commands = Enumerable.Range(0, 3 * blocks)
+            .SelectMany(i => new[] { "-c", $"write -P {pattern} {i % blocks * 4}k 4k", "-c", "sleep 10" });
         return RunningTool.Start("qemu-io", ["-f", "raw", .. commands, uri]);
     }
 
     /// <summary>Uses -r, because otherwise qemu-io flushes on close, and flushes are held whenever writes are.</summary>
     public static async Task ExpectAsync(string uri, byte pattern, int lengthMebibytes = 1) =>
-        (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} 0 {lengthMebibytes}M", uri)).EnsureSuccess().ShouldNotContain("verification failed");
+        (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", $"read -P {pattern} 0 {lengthMebibytes}M", uri)).EnsureSuccess()
+            .ShouldNotContain("verification failed");
 }

@@ -90,7 +90,8 @@ public sealed class VolumeReconcilerTests
         string former = volume.Record.Primary;
 
         volume.Cordoned.Add(former);
-        await volume.UntilAsync(r => r.Seen.Record!.Primary != former && r.Status.Phase == VolumePhase.Protected, "moved, and protected again");
+        await volume.UntilAsync(
+            r => r.Seen.Record!.Primary != former && r.Status.Phase == VolumePhase.Protected, "moved, and protected again");
 
         volume.Record.Secondary.ShouldBe(former);
         await Guest.ExpectAsync(volume.GuestUri(), 0x21);
@@ -129,7 +130,8 @@ public sealed class VolumeReconcilerTests
         }
 
         volume.Intent = VolumeIntent.None with { Resync = secondary };
-        await volume.UntilAsync(r => volume.Settled.Any(s => s.Verb == RequestVerb.Resync) && r.Status.Phase == VolumePhase.Protected, "filled anew");
+        await volume.UntilAsync(
+            r => volume.Settled.Any(s => s.Verb == RequestVerb.Resync) && r.Status.Phase == VolumePhase.Protected, "filled anew");
 
         volume.Settled.Single(s => s.Verb == RequestVerb.Resync).Done.ShouldBeTrue();
         await volume[volume.Record.Primary].KillAsync();
@@ -157,7 +159,8 @@ public sealed class VolumeReconcilerTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x4c, lengthMebibytes: 12);
 
         void LimitTo(long bytesPerSecond) =>
-            volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Resync = new ResyncSpec { MaxBytesPerSecond = bytesPerSecond } } };
+            volume.Volume =
+                volume.Volume with { Spec = volume.Volume.Spec with { Resync = new ResyncSpec { MaxBytesPerSecond = bytesPerSecond } } };
     }
 
     [Fact]
@@ -168,7 +171,8 @@ public sealed class VolumeReconcilerTests
 
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = ByteQuantity.FromMebibytes(32) } };
         volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
-        VolumeOutcome result = await volume.UntilAsync(r => volume.Intent.Resync is null && r.Status.Phase == VolumePhase.Protected, "filled anew");
+        VolumeOutcome result = await volume.UntilAsync(
+            r => volume.Intent.Resync is null && r.Status.Phase == VolumePhase.Protected, "filled anew");
 
         result.Status.Conditions.Single(c => c.Type == ConditionType.SpecApplied).Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
     }
@@ -192,5 +196,6 @@ public sealed class VolumeReconcilerTests
         volume.Holders.ShouldBe([dead]);
     }
 
-    private static bool Ready(VolumeOutcome outcome) => outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+    private static bool Ready(VolumeOutcome outcome) =>
+        outcome.Status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
 }

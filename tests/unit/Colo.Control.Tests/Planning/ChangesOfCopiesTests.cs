@@ -17,7 +17,8 @@ public sealed class ChangesOfCopiesTests
         ObservedReplica alone = Given.Primary(stage: ReplicaState.Alone);
 
         Plan([A, B, C], stale, alone, Given.Silent("node-b", 599)).Actions.ShouldBeEmpty();
-        Plan([A, B, C], stale, alone, Given.Silent("node-b", 600)).Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Secondary.ShouldBe("node-c");
+        Plan([A, B, C], stale, alone, Given.Silent("node-b", 600)).Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Secondary
+            .ShouldBe("node-c");
         Plan([A, B], stale, alone, Given.Silent("node-b", 600)).Message.ShouldContain("no other node fits");
     }
 
@@ -62,7 +63,8 @@ public sealed class ChangesOfCopiesTests
     [Fact]
     public void Where_there_is_no_other_node_the_volume_stays_and_says_so()
     {
-        VolumePlan plan = Plan([A, C with { Schedulable = false }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
+        VolumePlan plan = Plan(
+            [A, C with { Schedulable = false }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
 
         plan.State.ShouldBe(VolumeState.SecondaryLost);
         plan.Message.ShouldContain("node-c: cordoned");
@@ -72,10 +74,13 @@ public sealed class ChangesOfCopiesTests
     [Fact]
     public void What_another_node_still_holds_is_deleted_when_the_volume_is_protected_and_not_before()
     {
-        ObservedReplica left = new ObservedReplica("node-c", TimeSpan.Zero) { Role = Role.Secondary, State = ReplicaState.Fenced, Term = 5 };
+        ObservedReplica left =
+            new ObservedReplica("node-c", TimeSpan.Zero) { Role = Role.Secondary, State = ReplicaState.Fenced, Term = 5 };
 
-        Plan([A, B, C], Given.Record(), Given.Primary(), Given.Secondary(), left).Actions.ShouldHaveSingleItem().ShouldBe(new VolumeAction.DeleteReplica("node-c", 7, Given.Record()));
-        Plan([A, B, C], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Given.Secondary(), left).Actions.ShouldBeEmpty();
+        Plan([A, B, C], Given.Record(), Given.Primary(), Given.Secondary(), left).Actions.ShouldHaveSingleItem()
+            .ShouldBe(new VolumeAction.DeleteReplica("node-c", 7, Given.Record()));
+        Plan([A, B, C], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Given.Secondary(), left).Actions
+            .ShouldBeEmpty();
     }
 
     [Fact]
@@ -85,7 +90,8 @@ public sealed class ChangesOfCopiesTests
 
         Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), intent: asked).Actions.ShouldHaveSingleItem()
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
-        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(), intent: asked).Actions.ShouldBe([
+        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(), intent: asked).Actions
+            .ShouldBe([
             new VolumeAction.PrepareSecondary("node-b", 7, "node-a"),
             new VolumeAction.StartSecondary("node-b", 7),
             new VolumeAction.AttachSecondary("node-a", 7, "node-b", IsFull: true),
@@ -96,15 +102,18 @@ public sealed class ChangesOfCopiesTests
     [InlineData(ReplicaState.Faulted, "1", RebuildStep.SetAside)]
     [InlineData(ReplicaState.Prepared, "other", RebuildStep.SetAside)]
     [InlineData(ReplicaState.Prepared, "1", RebuildStep.Fill)]
-    public void A_copy_that_is_damaged_or_unrelated_is_set_aside_before_a_new_one_is_filled(ReplicaState stage, string content, RebuildStep step)
+    public void A_copy_that_is_damaged_or_unrelated_is_set_aside_before_a_new_one_is_filled(
+        ReplicaState stage, string content, RebuildStep step)
     {
         ObservedReplica primary = Given.Primary(stage: ReplicaState.Alone) with { Content = "2", FormerContents = ["1"] };
         ObservedReplica secondary = Given.Secondary(stage: stage) with { Content = content, Error = "disk.raw is another file" };
 
-        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Stale), primary, secondary, intent: VolumeIntent.None with { Resync = "node-b" });
+        VolumePlan plan = Given.Plan(
+            Given.Record(SecondaryState.Stale), primary, secondary, intent: VolumeIntent.None with { Resync = "node-b" });
 
         plan.Rebuild!.Step.ShouldBe(step);
-        plan.Actions.Contains(new VolumeAction.DeleteReplica("node-b", 7, Given.Record(SecondaryState.Stale))).ShouldBe(step == RebuildStep.SetAside);
+        plan.Actions.Contains(new VolumeAction.DeleteReplica("node-b", 7, Given.Record(SecondaryState.Stale)))
+            .ShouldBe(step == RebuildStep.SetAside);
     }
 
     [Theory]
@@ -121,7 +130,8 @@ public sealed class ChangesOfCopiesTests
 
     [Fact]
     public void A_primary_that_replicates_to_a_node_that_is_no_secondary_any_more_detaches_it() =>
-        Given.Plan(Given.Record(SecondaryState.Syncing), Given.Primary() with { PeerNode = "node-x" }, Given.Secondary()).Actions.ShouldHaveSingleItem()
+        Given.Plan(Given.Record(SecondaryState.Syncing), Given.Primary() with { PeerNode = "node-x" }, Given.Secondary()).Actions
+            .ShouldHaveSingleItem()
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
 
     private static VolumePlan Plan(NodeFacts[] candidates, VolumeRecord record, params ObservedReplica[] views) =>

@@ -8,7 +8,8 @@ public sealed class CheckpointScheduleTests
     public void It_is_due_after_the_interval_and_not_before()
     {
         Actions(Given.Primary() with { SinceCheckpoint = TimeSpan.FromSeconds(29.9) }).ShouldBeEmpty();
-        Actions(Given.Primary() with { SinceCheckpoint = TimeSpan.FromSeconds(30) }).ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.Checkpoint>();
+        Actions(Given.Primary() with { SinceCheckpoint = TimeSpan.FromSeconds(30) }).ShouldHaveSingleItem()
+            .ShouldBeOfType<VolumeAction.Checkpoint>();
     }
 
     [Fact]
@@ -87,6 +88,7 @@ public sealed class CheckpointScheduleTests
             .Actions.ShouldBeEmpty();
     }
 
-    private static IReadOnlyList<VolumeAction> Actions(ObservedReplica primary, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
+    private static IReadOnlyList<VolumeAction> Actions(
+        ObservedReplica primary, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
         Given.Plan(Given.Record(), primary, Given.Secondary(), spec, intent).Actions;
 }

@@ -9,7 +9,10 @@ public sealed class DeletionTests
     [Fact]
     public void Each_node_that_answers_is_asked_and_the_record_goes_last() =>
         Plan(null, Given.Primary(), Given.Secondary()).Actions.ShouldBe(
-            [new VolumeAction.DeleteReplica("node-a", 7, null), new VolumeAction.DeleteReplica("node-b", 7, null), new VolumeAction.DeleteRecord()]);
+            [
+                new VolumeAction.DeleteReplica("node-a", 7, null), new VolumeAction.DeleteReplica("node-b", 7, null),
+                new VolumeAction.DeleteRecord(),
+            ]);
 
     [Fact]
     public void A_silent_node_is_waited_for_while_the_others_are_cleared()

@@ -23,7 +23,8 @@ public sealed class FailoverTests
         ObservedReplica restarted = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true };
         VolumeRecord stale = Given.Record(SecondaryState.Stale);
         FailoverDecision Ask(RecoveryPoint? point) => FailoverPolicy.Requested(
-            spec, Given.Uid, stale, Given.Silent("node-a", 60), restarted, restarted, new FailoverRequest(7, point, Given.Uid, AcceptDataLoss: true));
+            spec, Given.Uid, stale, Given.Silent("node-a", 60), restarted, restarted,
+            new FailoverRequest(7, point, Given.Uid, AcceptDataLoss: true));
 
         Ask(null).Verdict.ShouldBe(FailoverVerdict.Refused);
         Ask(null).Reason.ShouldContain("--recovery-point LatestWrite");
@@ -34,7 +35,8 @@ public sealed class FailoverTests
     public void A_secondary_whose_disk_fails_behind_its_answers_is_detached_after_the_heartbeat_timeout()
     {
         VolumePlan Plan(double seconds) => Given.Plan(
-            Given.Record(), Given.Primary(), Given.Secondary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "fsync failed" });
+            Given.Record(), Given.Primary(),
+            Given.Secondary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "fsync failed" });
 
         Plan(2).Actions.ShouldBeEmpty();
         Plan(3).Actions.ShouldHaveSingleItem().ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
@@ -66,7 +68,8 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 3), Survivor);
 
         plan.Actions[0].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite));
-        plan.Actions[1].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
+        plan.Actions[1].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
+            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
         plan.Actions[2].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
         plan.Phase.ShouldBe(VolumePhase.FailingOver);
     }
@@ -88,7 +91,8 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), restarting, Survivor);
         plan.State.ShouldBe(VolumeState.PrimarySuspect);
         plan.Message.ShouldContain("was stopped");
-        Given.Plan(Given.Record(), restarting with { SilentFor = TimeSpan.FromSeconds(30) }, Survivor).State.ShouldBe(VolumeState.TakingOver);
+        Given.Plan(Given.Record(), restarting with { SilentFor = TimeSpan.FromSeconds(30) }, Survivor).State
+            .ShouldBe(VolumeState.TakingOver);
     }
 
     [Fact]
@@ -105,7 +109,8 @@ public sealed class FailoverTests
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("LatestWrite");
 
-        Given.Plan(swapped, Given.Silent("node-a", 60), restarted).Actions[^1].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
+        Given.Plan(swapped, Given.Silent("node-a", 60), restarted).Actions[^1]
+            .ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
     }
 
     [Fact]
@@ -122,7 +127,8 @@ public sealed class FailoverTests
     [Fact]
     public void A_resync_that_cannot_go_on_says_why_in_the_status() =>
         Given.Plan(
-            Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing) with { ResyncObstacle = "4096 bytes at offset 8192 cannot be read" },
+            Given.Record(SecondaryState.Syncing),
+            Given.Primary(stage: ReplicaState.Syncing) with { ResyncObstacle = "4096 bytes at offset 8192 cannot be read" },
             Given.Secondary()).Message.ShouldContain("4096 bytes at offset 8192 cannot be read");
 
     [Fact]
@@ -131,7 +137,8 @@ public sealed class FailoverTests
         VolumeRecord swapped = Given.Record().TakenOver("node-b", SecondaryState.InSync);
         ObservedReplica failed = new("node-b", TimeSpan.Zero)
         {
-            Role = Role.Primary, State = ReplicaState.FailoverFailed, Term = 8, Error = "committing [0, 4096) into the secondary disk: NoSpace",
+            Role = Role.Primary, State = ReplicaState.FailoverFailed, Term = 8,
+            Error = "committing [0, 4096) into the secondary disk: NoSpace",
         };
         ObservedReplica second = new("node-a", TimeSpan.Zero) { Role = Role.Secondary, State = ReplicaState.Running, Term = 8 };
 
@@ -208,7 +215,8 @@ public sealed class FailoverTests
         const string risk = "node-a cannot be reached: writes that it acknowledges until it reads the record are lost";
 
         Given.Plan(Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor, intent: forced).Message.ShouldContain(risk);
-        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Survivor, intent: forced).Message.ShouldNotContain("reached");
+        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Survivor, intent: forced).Message
+            .ShouldNotContain("reached");
     }
 
     [Fact]
@@ -218,7 +226,8 @@ public sealed class FailoverTests
 
         plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true));
-        plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
+        plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
+            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
         plan.Actions[3].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
         plan.Failover!.LosesWrites.ShouldBeTrue();
     }
@@ -251,19 +260,24 @@ public sealed class FailoverTests
         plan.Actions.OfType<VolumeAction.ReplaceRecord>().ShouldAllBe(r => r.Next.Primary == "node-c");
     }
 
-    private static readonly ObservedReplica Replaced = Survivor with { State = ReplicaState.Prepared, Content = "2", FormerContents = ["1"] };
+    private static readonly ObservedReplica Replaced =
+        Survivor with { State = ReplicaState.Prepared, Content = "2", FormerContents = ["1"] };
 
     private static readonly ObservedReplica Filled =
         new("node-c", TimeSpan.Zero) { Role = Role.Secondary, State = ReplicaState.Syncing, Term = 7 };
 
     /// <summary>Plans while the secondary moves from node-b to node-c.</summary>
-    private static VolumePlan WhileMoved(ObservedReplica replaced, bool? forced, ObservedReplica? filled = null, ObservedReplica? primary = null) =>
+    private static VolumePlan WhileMoved(
+        ObservedReplica replaced, bool? forced, ObservedReplica? filled = null, ObservedReplica? primary = null) =>
         VolumePlanner.Plan(new VolumeInput(
             Given.Uid,
             Given.Spec(),
             Given.Record(SecondaryState.Syncing) with { Secondary = "node-c" },
             [primary ?? Given.Silent("node-a", 60), replaced, filled ?? Filled],
-            new VolumeIntent { Failover = forced is not { } force ? null : new FailoverRequest(7, null, force ? Given.Uid : null, force) }));
+            new VolumeIntent
+            {
+                Failover = forced is not { } force ? null : new FailoverRequest(7, null, force ? Given.Uid : null, force),
+            }));
 
     [Fact]
     public void A_request_of_a_former_control_plane_expires()
@@ -292,7 +306,8 @@ public sealed class FailoverTests
         VolumeIntent forced = new() { Failover = new FailoverRequest(7, null, Given.Uid, true) };
 
         VolumePlan plan = Given.Plan(
-            Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor with { State = ReplicaState.Prepared }, intent: forced);
+            Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor with { State = ReplicaState.Prepared },
+            intent: forced);
 
         plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBeOfType<VolumeAction.CheckCandidate>();
@@ -322,7 +337,8 @@ public sealed class FailoverTests
         VolumePlan automatic = Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint);
         automatic.State.ShouldBe(VolumeState.PrimaryLost);
         automatic.Message.ShouldContain("--recovery-point LatestWrite");
-        Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint, asked).Failover!.Reason.ShouldContain("--recovery-point LatestWrite");
+        Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint, asked).Failover!.Reason
+            .ShouldContain("--recovery-point LatestWrite");
         Given.Plan(Given.Record(), Given.Silent("node-a", 60), without, toCheckpoint, latest).Actions[^1]
             .ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
     }

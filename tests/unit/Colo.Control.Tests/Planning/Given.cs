@@ -15,7 +15,8 @@ internal static class Given
         Failover = new FailoverSpec { Policy = policy, HeartbeatTimeout = new Duration(Heartbeat) },
     };
 
-    public static VolumeRecord Record(SecondaryState state = SecondaryState.InSync, long term = 7) => new(Uid, term, "node-a", "node-b", state);
+    public static VolumeRecord Record(SecondaryState state = SecondaryState.InSync, long term = 7) =>
+        new(Uid, term, "node-a", "node-b", state);
 
     public static ObservedReplica Primary(long term = 7, ReplicaState stage = ReplicaState.Running) =>
         new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = stage, Term = term, Connected = true, Checkpoints = 1 };
@@ -27,9 +28,11 @@ internal static class Given
 
     public static ObservedReplica Empty(string node) => new(node, TimeSpan.Zero);
 
-    public static VolumeInput Input(VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
+    public static VolumeInput Input(
+        VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
         new(Uid, spec ?? Spec(), record, [a, b], intent ?? VolumeIntent.None);
 
-    public static VolumePlan Plan(VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
+    public static VolumePlan Plan(
+        VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
         VolumePlanner.Plan(Input(record, a, b, spec, intent));
 }

@@ -29,12 +29,15 @@ public sealed class MissingReplicaTests
     [Theory]
     [InlineData(SecondaryState.InSync, RecoveryPoint.LatestWrite)]
     [InlineData(SecondaryState.Stale, null)]
-    public void A_successor_that_came_back_without_its_pool_serves_what_the_takeover_was_to_give(SecondaryState former, RecoveryPoint? point)
+    public void A_successor_that_came_back_without_its_pool_serves_what_the_takeover_was_to_give(
+        SecondaryState former, RecoveryPoint? point)
     {
-        ReplicatedVolumeSpec toCheckpoint = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        ReplicatedVolumeSpec toCheckpoint =
+            Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
 
         VolumePlan plan = Given.Plan(
-            Initialized with { SecondaryState = former }, Missing with { MissingFor = TimeSpan.FromSeconds(1) }, Given.Silent("node-b", 60), toCheckpoint);
+            Initialized with { SecondaryState = former }, Missing with { MissingFor = TimeSpan.FromSeconds(1) }, Given.Silent("node-b", 60),
+            toCheckpoint);
 
         plan.Actions.ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: true) { RecoveryPoint = point }]);
     }
@@ -54,6 +57,7 @@ public sealed class MissingReplicaTests
     {
         VolumeRecord created = Initialized with { Initialized = false, SecondaryState = SecondaryState.Syncing };
 
-        Given.Plan(created, Missing, Given.Empty("node-b")).Actions.ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: false)]);
+        Given.Plan(created, Missing, Given.Empty("node-b")).Actions
+            .ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: false)]);
     }
 }

@@ -93,7 +93,8 @@ internal sealed class ModelWorld
                 return;
             }
 
-            if (plan.State == VolumeState.Rebuilding && action is VolumeAction.DeleteReplica or VolumeAction.StartPrimary or VolumeAction.AttachSecondary)
+            if (plan.State == VolumeState.Rebuilding
+                && action is VolumeAction.DeleteReplica or VolumeAction.StartPrimary or VolumeAction.AttachSecondary)
             {
                 Intent = Intent with { Resync = null };
             }
@@ -108,7 +109,8 @@ internal sealed class ModelWorld
             named = action is VolumeAction.ReplaceRecord replace ? replace.Next : named;
             if (action is VolumeAction.Promote promote && (promote.Node, promote.Term) != (named?.Primary, named?.Term))
             {
-                throw new InvalidOperationException($"{promote.Node} is asked to serve under term {promote.Term} while the record is {named}");
+                throw new InvalidOperationException(
+                    $"{promote.Node} is asked to serve under term {promote.Term} while the record is {named}");
             }
         }
     }
@@ -187,7 +189,8 @@ internal sealed class ModelWorld
         linkUp = true;
 
         // The primary reconnects by itself, and must then resync the missed writes.
-        foreach (ModelAgent agent in Agents.Where(a => a is { Answers: true, Role: Role.Primary, State: ReplicaState.Running, Connected: false }))
+        foreach (ModelAgent agent in Agents.Where(
+            a => a is { Answers: true, Role: Role.Primary, State: ReplicaState.Running, Connected: false }))
         {
             agent.State = ReplicaState.Alone;
         }
@@ -203,7 +206,8 @@ internal sealed class ModelWorld
             }
 
             ModelAgent? peer = Peer(agent);
-            if (agent.State == ReplicaState.Syncing && agent.Connected && peer is { Answers: true } && peer.Term == agent.Term && Record!.Term == agent.Term)
+            if (agent.State == ReplicaState.Syncing && agent.Connected && peer is { Answers: true } && peer.Term == agent.Term
+                && Record!.Term == agent.Term)
             {
                 // Like the real agent, the primary uses its own peer, even if the record has since named another node.
                 peer.Content = agent.Content;
@@ -264,7 +268,8 @@ internal sealed class ModelWorld
         agent.Connected = false;
     }
 
-    private void MarkStale() => Record = Record! with { SecondaryState = Record.Secondary.Length == 0 ? SecondaryState.None : SecondaryState.Stale };
+    private void MarkStale() =>
+        Record = Record! with { SecondaryState = Record.Secondary.Length == 0 ? SecondaryState.None : SecondaryState.Stale };
 
     private void Acknowledge(ModelAgent at, int write)
     {
@@ -279,16 +284,19 @@ internal sealed class ModelWorld
     {
         VolumeAction.CreateRecord create => Change(Record is null, () => Record = create.Record),
         VolumeAction.ReplaceRecord replace => Change(Record == replace.Expected, () => Replace(replace, plan)),
-        VolumeAction.PreparePrimary prepare => Change(MayPrepare(this[prepare.Node], prepare.Term) && (this[prepare.Node].Exists || !prepare.MustExist),
+        VolumeAction.PreparePrimary prepare =>
+            Change(MayPrepare(this[prepare.Node], prepare.Term) && (this[prepare.Node].Exists || !prepare.MustExist),
             () =>
             {
                 RequireEveryWrite(this[prepare.Node]);
                 Open(this[prepare.Node], Role.Primary, prepare.Term);
             }),
         VolumeAction.CheckCandidate check => MayPrepare(this[check.Node], check.Term) && this[check.Node].Exists,
-        VolumeAction.PrepareSecondary prepare => Change(MayPrepare(this[prepare.Node], prepare.Term) && (this[prepare.Node].Exists || !prepare.MustExist),
+        VolumeAction.PrepareSecondary prepare =>
+            Change(MayPrepare(this[prepare.Node], prepare.Term) && (this[prepare.Node].Exists || !prepare.MustExist),
             () => Open(this[prepare.Node], Role.Secondary, prepare.Term)),
-        VolumeAction.StartSecondary start => Change(Is(this[start.Node], Role.Secondary, start.Term), () => this[start.Node].State = ReplicaState.Running),
+        VolumeAction.StartSecondary start =>
+            Change(Is(this[start.Node], Role.Secondary, start.Term), () => this[start.Node].State = ReplicaState.Running),
         VolumeAction.StartPrimary start => Join(this[start.Node], start.SecondaryNode, start.Term),
         VolumeAction.AttachSecondary attach => Join(this[attach.Node], attach.SecondaryNode, attach.Term),
         VolumeAction.DetachSecondary detach => Change(Is(this[detach.Node], Role.Primary, detach.Term) && Record!.Term == detach.Term, () =>
@@ -318,7 +326,8 @@ internal sealed class ModelWorld
 
         if (sameTerm && replace.Next.SecondaryState != SecondaryState.Syncing)
         {
-            throw new InvalidOperationException($"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by somebody who cannot know");
+            throw new InvalidOperationException(
+                $"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by somebody who cannot know");
         }
 
         bool accepted = plan.Failover is { LosesWrites: true };
@@ -361,7 +370,8 @@ internal sealed class ModelWorld
     }
 
     private bool MayPromote(VolumeAction.Promote promote) =>
-        Is(this[promote.Node], Role.Secondary, this[promote.Node].Term) && this[promote.Node].State == ReplicaState.Running && Record!.Term == promote.Term && Record.Primary == promote.Node;
+        Is(this[promote.Node], Role.Secondary, this[promote.Node].Term) && this[promote.Node].State == ReplicaState.Running
+            && Record!.Term == promote.Term && Record.Primary == promote.Node;
 
     private static bool MayPrepare(ModelAgent agent, long term) => agent.Answers && agent.Term <= term;
 
@@ -382,7 +392,8 @@ internal sealed class ModelWorld
     {
         ModelAgent peer = this[secondary];
         bool attached = agent.Connected && agent.State is ReplicaState.Running or ReplicaState.Syncing;
-        if (attached || !Is(agent, Role.Primary, term) || !Is(peer, Role.Secondary, term) || peer.State != ReplicaState.Running || !linkUp ||
+        if (attached || !Is(agent, Role.Primary, term) || !Is(peer, Role.Secondary, term) || peer.State != ReplicaState.Running
+            || !linkUp ||
             Record!.Term != term)
         {
             return false;

@@ -33,18 +33,23 @@ public sealed class PlacementTests
     {
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
-        Refusal(spec, Node("a", rack: "1"), Node("b", rack: "1")).ShouldBe("two nodes are needed; of 2 nodes 0 cannot be used; a, b have the same rack");
+        Refusal(spec, Node("a", rack: "1"), Node("b", rack: "1"))
+            .ShouldBe("two nodes are needed; of 2 nodes 0 cannot be used; a, b have the same rack");
     }
 
     [Fact]
     public void Each_refused_node_is_named_with_its_reason_and_equal_reasons_together()
     {
-        ReplicatedVolumeSpec spec = Spec(p => p with { NodeSelector = new Dictionary<string, string>(StringComparer.Ordinal) { ["disk"] = "ssd" } });
-        NodeFacts Ssd(string name) => Node(name) with { Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["disk"] = "ssd" } };
+        ReplicatedVolumeSpec spec = Spec(
+            p => p with { NodeSelector = new Dictionary<string, string>(StringComparer.Ordinal) { ["disk"] = "ssd" } });
+        NodeFacts Ssd(string name) =>
+            Node(name) with { Labels = new Dictionary<string, string>(StringComparer.Ordinal) { ["disk"] = "ssd" } };
 
         string text = Refusal(
-            spec, Node("a"), Node("b"), Ssd("c") with { Schedulable = false }, Ssd("d") with { AgentAnswers = false }, Ssd("e") with { Excluded = true },
-            Ssd("f") with { Pools = new Dictionary<string, PoolFacts>(StringComparer.Ordinal) }, Ssd("g") with { Pools = Pool(Gigabyte - 1) },
+            spec, Node("a"), Node("b"), Ssd("c") with { Schedulable = false }, Ssd("d") with { AgentAnswers = false },
+            Ssd("e") with { Excluded = true },
+            Ssd("f") with { Pools = new Dictionary<string, PoolFacts>(StringComparer.Ordinal) },
+            Ssd("g") with { Pools = Pool(Gigabyte - 1) },
             Ssd("h") with { Pools = Pool(Gigabyte, healthy: false) }, Ssd("i"), Ssd("j") with { FreeVolumes = 0 });
 
         text.ShouldContain("of 10 nodes 9 cannot be used");
@@ -62,7 +67,9 @@ public sealed class PlacementTests
     [Fact]
     public void A_message_does_not_grow_with_the_cluster() =>
         Refusal(Spec(), [.. Enumerable.Range(0, 200).Select(i => Node($"node-{i:000}") with { Schedulable = false })])
-            .ShouldBe("two nodes are needed; of 200 nodes 200 cannot be used: node-000, node-001, node-002, node-003, node-004, node-005, node-006, " +
+            .ShouldBe(
+                "two nodes are needed; of 200 nodes 200 cannot be used: "
+                + "node-000, node-001, node-002, node-003, node-004, node-005, node-006, " +
                 "node-007, node-008, node-009 and 190 more: cordoned");
 
     [Fact]
@@ -82,12 +89,15 @@ public sealed class PlacementTests
         long needed = spec.Buffer.SizeLimit.Bytes;
         NodeFacts[] nodes =
         [
-            Node("a"), Node("b") with { FreeBufferMemoryBytes = needed - 1 }, Node("c", secondaries: 5) with { FreeBufferMemoryBytes = needed },
+            Node("a"), Node("b") with { FreeBufferMemoryBytes = needed - 1 },
+            Node("c", secondaries: 5) with { FreeBufferMemoryBytes = needed },
         ];
 
         Placement.ChooseSecondary("uid", spec, "a", leaving: null, nodes).ShouldBe("c");
-        Placement.ChooseSecondary("uid", spec with { Buffer = new() { Medium = BufferMedium.Disk } }, "a", leaving: null, nodes).ShouldBe("b");
-        Placement.ChooseSecondary("uid", Spec() with { Checkpoint = new() }, "a", leaving: null, nodes).ShouldBe("b", "it takes no checkpoints, so it needs no buffer");
+        Placement.ChooseSecondary("uid", spec with { Buffer = new() { Medium = BufferMedium.Disk } }, "a", leaving: null, nodes)
+            .ShouldBe("b");
+        Placement.ChooseSecondary("uid", Spec() with { Checkpoint = new() }, "a", leaving: null, nodes)
+            .ShouldBe("b", "it takes no checkpoints, so it needs no buffer");
     }
 
     [Fact]
@@ -121,7 +131,8 @@ public sealed class PlacementTests
     [Fact]
     public void Without_two_nodes_nothing_is_recorded_and_the_reason_is_a_condition()
     {
-        VolumeInput input = new(Given.Uid, Given.Spec(), null, [], VolumeIntent.None) { Candidates = [Node("a"), Node("b") with { Schedulable = false }] };
+        VolumeInput input =
+            new(Given.Uid, Given.Spec(), null, [], VolumeIntent.None) { Candidates = [Node("a"), Node("b") with { Schedulable = false }] };
 
         VolumePlan plan = VolumePlanner.Plan(input);
 

@@ -14,7 +14,8 @@ public sealed class PlannedSwitchoverTests
 
         plan.State.ShouldBe(VolumeState.SwitchingOver);
         plan.Actions.ShouldBe([
-            new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite), new VolumeAction.Checkpoint("node-a", 7, "switchover"), new VolumeAction.HoldWrites("node-a", 7)]);
+            new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite), new VolumeAction.Checkpoint("node-a", 7, "switchover"),
+            new VolumeAction.HoldWrites("node-a", 7)]);
         plan.Message.ShouldContain("node-a is cordoned");
         plan.TargetPrimary.ShouldBe("node-b");
         plan.Switchover.ShouldBeNull("nobody asked, nobody is told");
@@ -23,7 +24,9 @@ public sealed class PlannedSwitchoverTests
     [Fact]
     public void It_waits_until_the_other_copy_is_in_sync()
     {
-        VolumePlan plan = Plan([A with { Schedulable = false }, B], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), Given.Secondary());
+        VolumePlan plan = Plan(
+            [A with { Schedulable = false }, B], Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing),
+            Given.Secondary());
 
         plan.State.ShouldBe(VolumeState.Syncing);
     }
@@ -40,9 +43,12 @@ public sealed class PlannedSwitchoverTests
     [Fact]
     public void A_changed_primaryNode_is_a_switchover_and_an_unchanged_one_is_not()
     {
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "").State.ShouldBe(VolumeState.SwitchingOver);
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "node-b").State.ShouldBe(VolumeState.Protected);
-        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: null).State.ShouldBe(VolumeState.Protected);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "").State
+            .ShouldBe(VolumeState.SwitchingOver);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: "node-b").State
+            .ShouldBe(VolumeState.Protected);
+        Plan([A, B], Given.Record(), Given.Primary(), Given.Secondary(), preferred: "node-b", before: null).State
+            .ShouldBe(VolumeState.Protected);
     }
 
     [Fact]
@@ -58,6 +64,7 @@ public sealed class PlannedSwitchoverTests
         NodeFacts[] candidates, VolumeRecord record, ObservedReplica a, ObservedReplica b, string preferred = "", string? before = null)
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Placement = new PlacementSpec { PrimaryNode = preferred } };
-        return VolumePlanner.Plan(new VolumeInput(Given.Uid, spec, record, [a, b], VolumeIntent.None) { Candidates = candidates, PrimaryNodeBefore = before });
+        return VolumePlanner.Plan(
+            new VolumeInput(Given.Uid, spec, record, [a, b], VolumeIntent.None) { Candidates = candidates, PrimaryNodeBefore = before });
     }
 }

@@ -5,7 +5,14 @@ namespace Colo.Control.Tests.Planning;
 public sealed class RecordRecoveryTests
 {
     private static readonly ObservedReplica Primary =
-        Given.Primary() with { PeerNode = "node-b", RecordId = "r1", RecordRevision = 12, HighestTerm = 7, RecordedSecondary = SecondaryState.InSync };
+        Given.Primary() with
+        {
+            PeerNode = "node-b",
+            RecordId = "r1",
+            RecordRevision = 12,
+            HighestTerm = 7,
+            RecordedSecondary = SecondaryState.InSync,
+        };
 
     private static readonly ObservedReplica Secondary = Given.Secondary() with { RecordId = "r1", RecordRevision = 9, HighestTerm = 7 };
 
@@ -14,7 +21,12 @@ public sealed class RecordRecoveryTests
     {
         VolumePlan plan = Given.Plan(null, Primary, Secondary);
 
-        Created(plan).ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 13 });
+        Created(plan).ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync)
+        {
+            RecordId = "r1",
+            Initialized = true,
+            Revision = 13,
+        });
         plan.Phase.ShouldBe(VolumePhase.Degraded);
     }
 
@@ -50,17 +62,24 @@ public sealed class RecordRecoveryTests
         ObservedReplica alone = Primary with { State = ReplicaState.Alone, Connected = false, RecordedSecondary = SecondaryState.Stale };
 
         Created(Given.Plan(null, alone, Given.Silent("node-b", 60))).ShouldBe(
-            new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 13 });
+            new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale)
+            {
+                RecordId = "r1",
+                Initialized = true,
+                Revision = 13,
+            });
         VolumeInput newer = Given.Input(null, alone, Given.Silent("node-b", 60));
         VolumePlanner.Plan(newer with { HighestRevision = 13 }).Message.ShouldContain("waiting for node-b");
-        VolumePlanner.Plan(newer with { NewestRecord = new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1" } })
+        VolumePlanner.Plan(
+            newer with { NewestRecord = new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1" } })
             .Message.ShouldContain("waiting for node-b");
     }
 
     [Fact]
     public void The_last_known_record_is_restored_if_no_agent_can_have_changed_it()
     {
-        VolumeRecord last = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 14 };
+        VolumeRecord last =
+            new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 14 };
         VolumeInput input = Given.Input(null, Primary, Secondary) with { HighestRevision = 14, NewestRecord = last };
 
         Created(VolumePlanner.Plan(input)).ShouldBe(last with { Revision = 15 });
@@ -71,11 +90,15 @@ public sealed class RecordRecoveryTests
     [Fact]
     public void A_restored_old_record_is_replaced_at_once_if_the_silent_primary_had_no_secondary()
     {
-        VolumeRecord old = new(Given.Uid, 6, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 10 };
-        VolumeRecord last = new(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 12 };
-        VolumeInput input = Given.Input(old, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { HighestRevision = 12, NewestRecord = last };
+        VolumeRecord old =
+            new(Given.Uid, 6, "node-b", "node-a", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 10 };
+        VolumeRecord last =
+            new(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 12 };
+        VolumeInput input =
+            Given.Input(old, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { HighestRevision = 12, NewestRecord = last };
 
-        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(last with { Revision = 13 });
+        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
+            .ShouldBe(last with { Revision = 13 });
         VolumePlanner.Plan(input with { NewestRecord = last with { SecondaryState = SecondaryState.Syncing } }).Actions.ShouldBeEmpty();
     }
 
@@ -88,7 +111,12 @@ public sealed class RecordRecoveryTests
         VolumePlanner.Plan(input).Actions.ShouldBe([
             new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true),
             new VolumeAction.CreateRecord(
-                new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale) { RecordId = "r1", Initialized = true, Revision = 13 }),
+                new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale)
+                {
+                    RecordId = "r1",
+                    Initialized = true,
+                    Revision = 13,
+                }),
             new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite),
         ]);
     }
@@ -96,7 +124,8 @@ public sealed class RecordRecoveryTests
     [Fact]
     public void A_volume_whose_nodes_report_no_replica_is_not_taken_for_a_new_one()
     {
-        VolumePlan plan = VolumePlanner.Plan(Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
+        VolumePlan plan = VolumePlanner.Plan(
+            Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
 
         plan.Actions.ShouldBeEmpty();
         plan.Message.ShouldContain("no node reports a replica");
@@ -152,7 +181,12 @@ public sealed class RecordRecoveryTests
         VolumePlan plan = Given.Plan(other, Primary, Secondary);
 
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
-            .ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync) { RecordId = "r1", Initialized = true, Revision = 21 });
+            .ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync)
+            {
+                RecordId = "r1",
+                Initialized = true,
+                Revision = 21,
+            });
     }
 
     private static VolumeRecord Created(VolumePlan plan) =>

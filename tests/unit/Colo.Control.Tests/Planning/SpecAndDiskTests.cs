@@ -24,8 +24,10 @@ public sealed class SpecAndDiskTests
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Resync = new ResyncSpec { MaxBytesPerSecond = -1 } };
 
-        Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, spec).State.ShouldBe(VolumeState.TakingOver);
-        VolumePlan healthy = Given.Plan(Given.Record(), Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromHours(1) }, Given.Secondary(), spec);
+        Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, spec).State
+            .ShouldBe(VolumeState.TakingOver);
+        VolumePlan healthy = Given.Plan(
+            Given.Record(), Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromHours(1) }, Given.Secondary(), spec);
         healthy.State.ShouldBe(VolumeState.SpecInvalid);
         healthy.Actions.ShouldBeEmpty();
         healthy.Phase.ShouldBe(VolumePhase.Protected, "the two copies are what they are");
@@ -36,7 +38,8 @@ public sealed class SpecAndDiskTests
     {
         VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { Pool = "fast" }, Given.Secondary());
         plan.State.ShouldBe(VolumeState.Protected);
-        plan.Unapplied.ShouldBe(new UnappliedSpec(UnappliedSpec.NotSupported, "spec.storagePool is 'default', and the copy on node-a stays in pool 'fast'"));
+        plan.Unapplied.ShouldBe(
+            new UnappliedSpec(UnappliedSpec.NotSupported, "spec.storagePool is 'default', and the copy on node-a stays in pool 'fast'"));
     }
 
     [Theory]
@@ -73,7 +76,9 @@ public sealed class SpecAndDiskTests
         VolumePlan created = Given.Plan(null, Given.Empty("node-a"), Given.Empty("node-b"), spec);
         (created.State, created.Actions.Count, created.Unapplied!.Message).ShouldBe((VolumeState.SpecInvalid, 0, sentence));
 
-        VolumePlan existing = Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(stage: ReplicaState.Prepared), spec);
+        VolumePlan existing = Given.Plan(
+            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(stage: ReplicaState.Prepared),
+            spec);
         existing.Actions.ShouldNotBeEmpty();
         existing.Unapplied.ShouldBe(new UnappliedSpec(UnappliedSpec.NotSupported, sentence));
     }
@@ -87,14 +92,16 @@ public sealed class SpecAndDiskTests
             .Actions.ShouldBe([new VolumeAction.ApplySettings("node-a", 7)]);
         Given.Plan(Given.Record(), Given.Primary() with { ResyncBytesPerSecond = 5 }, Given.Secondary(), spec).Actions.ShouldBeEmpty();
         Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), spec).Actions.ShouldBeEmpty();
-        Given.Plan(Given.Record(), Given.Primary(stage: ReplicaState.FailingOver) with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
+        Given.Plan(
+            Given.Record(), Given.Primary(stage: ReplicaState.FailingOver) with { ResyncBytesPerSecond = 0 }, Given.Secondary(), spec)
             .Actions.ShouldNotContain(a => a is VolumeAction.ApplySettings);
     }
 
     [Fact]
     public void A_primary_whose_disk_hangs_for_the_full_time_is_replaced_though_its_agent_answers()
     {
-        ObservedReplica Hangs(double seconds) => Given.Primary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "no answer" };
+        ObservedReplica Hangs(double seconds) =>
+            Given.Primary() with { PoolFailingFor = TimeSpan.FromSeconds(seconds), PoolFault = "no answer" };
 
         VolumePlan early = Given.Plan(Given.Record(), Hangs(1), Given.Secondary());
         early.State.ShouldBe(VolumeState.PrimarySuspect);
@@ -110,7 +117,8 @@ public sealed class SpecAndDiskTests
         VolumeRecord alone = Given.Record(SecondaryState.Stale);
 
         Given.Plan(Given.Record(), faulted, Given.Secondary()).State.ShouldBe(VolumeState.TakingOver);
-        Given.Plan(alone, faulted, Given.Secondary()).Actions.ShouldBe([new VolumeAction.PreparePrimary("node-a", alone.Term, MustExist: true)]);
+        Given.Plan(alone, faulted, Given.Secondary()).Actions
+            .ShouldBe([new VolumeAction.PreparePrimary("node-a", alone.Term, MustExist: true)]);
         Given.Plan(alone, faulted with { PoolFailingFor = TimeSpan.Zero, PoolFault = "EIO" }, Given.Secondary()).Actions.ShouldBeEmpty();
     }
 

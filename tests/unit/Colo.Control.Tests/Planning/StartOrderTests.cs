@@ -36,7 +36,8 @@ public sealed class StartOrderTests
     [Fact]
     public void The_secondary_is_started_before_the_primary()
     {
-        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Syncing, 1), Given.Primary(1, ReplicaState.Prepared), Given.Empty("node-b"));
+        VolumePlan plan = Given.Plan(
+            Given.Record(SecondaryState.Syncing, 1), Given.Primary(1, ReplicaState.Prepared), Given.Empty("node-b"));
 
         plan.Actions.Select(a => a.GetType()).ShouldBe(
             [typeof(VolumeAction.PrepareSecondary), typeof(VolumeAction.StartSecondary), typeof(VolumeAction.StartPrimary)]);
@@ -60,7 +61,8 @@ public sealed class StartOrderTests
 
         Given.Plan(first, Given.Empty("node-a"), Given.Empty("node-b")).Actions
             .ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: false)]);
-        Given.Plan(first with { Initialized = true }, Given.Empty("node-a"), Given.Empty("node-b")).Actions.OfType<VolumeAction.PreparePrimary>()
+        Given.Plan(first with { Initialized = true }, Given.Empty("node-a"), Given.Empty("node-b"))
+            .Actions.OfType<VolumeAction.PreparePrimary>()
             .ShouldAllBe(a => a.MustExist);
     }
 

@@ -13,7 +13,8 @@ public sealed class SwitchoverTests
 
         plan.Switchover!.Step.ShouldBe(SwitchoverStep.HoldWrites);
         plan.Actions.ShouldBe([
-            new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite), new VolumeAction.Checkpoint("node-a", 7, "switchover"), new VolumeAction.HoldWrites("node-a", 7)]);
+            new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite), new VolumeAction.Checkpoint("node-a", 7, "switchover"),
+            new VolumeAction.HoldWrites("node-a", 7)]);
     }
 
     [Fact]
@@ -23,7 +24,8 @@ public sealed class SwitchoverTests
 
         plan.Switchover!.Step.ShouldBe(SwitchoverStep.RecordSwap);
         plan.Actions[0].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite));
-        plan.Actions[1].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next.ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
+        plan.Actions[1].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
+            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
         plan.Actions[2].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite, WaitForSecondary: true));
         plan.IfRefused.ShouldBe(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
     }

@@ -28,7 +28,8 @@ public sealed class TakeoverTests
 
         plan.Actions.ShouldBe([
             new VolumeAction.CheckCandidate("node-a", 9, RecoveryPoint.LatestWrite),
-            new VolumeAction.ReplaceRecord(Switched, new VolumeRecord(Given.Uid, 9, "node-a", "node-b", SecondaryState.Stale), plan.Message),
+            new VolumeAction.ReplaceRecord(
+                Switched, new VolumeRecord(Given.Uid, 9, "node-a", "node-b", SecondaryState.Stale), plan.Message),
             new VolumeAction.PreparePrimary("node-a", 9, MustExist: true)]);
     }
 
@@ -38,7 +39,8 @@ public sealed class TakeoverTests
         ObservedReplica former = new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Fenced, Term = 7 };
         ObservedReplica unpromoted = Given.Secondary() with { Connected = false, PoolFault = "fsync failed" };
 
-        Given.Plan(Switched, former, unpromoted with { PoolFailingFor = TimeSpan.FromSeconds(60) }).Actions.OfType<VolumeAction.ReplaceRecord>()
+        Given.Plan(Switched, former, unpromoted with { PoolFailingFor = TimeSpan.FromSeconds(60) })
+            .Actions.OfType<VolumeAction.ReplaceRecord>()
             .ShouldHaveSingleItem().Next.Primary.ShouldBe("node-a");
         Given.Plan(Switched, former, unpromoted).Actions.ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite)]);
     }
@@ -47,15 +49,18 @@ public sealed class TakeoverTests
     public void The_former_primary_serves_again_if_its_successor_refuses_to_serve()
     {
         ObservedReplica former = new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Fenced, Term = 7 };
-        ObservedReplica refuses = Given.Secondary() with { Connected = false, State = ReplicaState.Faulted, Error = "the secondary disk is being filled" };
+        ObservedReplica refuses =
+            Given.Secondary() with { Connected = false, State = ReplicaState.Faulted, Error = "the secondary disk is being filled" };
 
-        Given.Plan(Switched, former, refuses).Actions.OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next.Primary.ShouldBe("node-a");
+        Given.Plan(Switched, former, refuses).Actions.OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next.Primary
+            .ShouldBe("node-a");
     }
 
     [Fact]
     public void The_former_primary_serves_again_whatever_recovery_point_a_failover_would_have()
     {
-        ReplicatedVolumeSpec toCheckpoint = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        ReplicatedVolumeSpec toCheckpoint =
+            Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
 
         Given.Plan(Switched, Given.Empty("node-a"), Dead, toCheckpoint).State.ShouldBe(VolumeState.TakingOver);
     }
@@ -72,9 +77,11 @@ public sealed class TakeoverTests
     [Fact]
     public void After_a_failover_to_a_checkpoint_the_former_primary_is_not_an_alternative()
     {
-        ReplicatedVolumeSpec toCheckpoint = Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        ReplicatedVolumeSpec toCheckpoint =
+            Given.Spec() with { Failover = Given.Spec().Failover with { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
 
-        VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, toCheckpoint);
+        VolumePlan plan = Given.Plan(
+            Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, toCheckpoint);
 
         plan.Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.SecondaryState.ShouldBe(SecondaryState.Stale);
     }

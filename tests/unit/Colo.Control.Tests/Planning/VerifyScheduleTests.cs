@@ -12,7 +12,11 @@ public sealed class VerifyScheduleTests
     [Fact]
     public void It_is_due_once_in_each_interval_at_a_moment_of_the_volume()
     {
-        DateTimeOffset[] due = [.. Enumerable.Range(0, 3 * 7 * 24).Select(hour => Now.AddHours(hour)).Where(now => Action(Last(now.AddHours(-1)), now) is not null)];
+        DateTimeOffset[] due =
+        [
+            .. Enumerable.Range(0, 3 * 7 * 24).Select(hour => Now.AddHours(hour))
+            .Where(now => Action(Last(now.AddHours(-1)), now) is not null),
+        ];
         due.Length.ShouldBe(3);
         (due[1] - due[0]).ShouldBe(Week);
         (due[2] - due[1]).ShouldBe(Week);
@@ -50,7 +54,8 @@ public sealed class VerifyScheduleTests
     {
         ReplicatedVolumeSpec spec = Spec() with { Verify = new VerifySpec { Interval = default } };
         Action(Last(Now - (Week * 10)), Now, spec).ShouldBeNull();
-        Action(Last(Now), Now, spec, new VolumeIntent { Verify = "mine" }).ShouldBe(new VolumeAction.Verify("node-a", 7, "mine", IsRequested: true));
+        Action(Last(Now), Now, spec, new VolumeIntent { Verify = "mine" })
+            .ShouldBe(new VolumeAction.Verify("node-a", 7, "mine", IsRequested: true));
     }
 
     [Fact]
@@ -58,7 +63,8 @@ public sealed class VerifyScheduleTests
     {
         VerifyStatus running = Last(Now - Week) with { Id = "first", State = VerifyState.Running };
         Action(running, Now, intent: new VolumeIntent { Verify = "second" }).ShouldBeNull();
-        Action(running, Now, Spec() with { Verify = new VerifySpec { MaxBytesPerSecond = 5 } }).ShouldBe(new VolumeAction.Verify("node-a", 7, "first"));
+        Action(running, Now, Spec() with { Verify = new VerifySpec { MaxBytesPerSecond = 5 } })
+            .ShouldBe(new VolumeAction.Verify("node-a", 7, "first"));
     }
 
     [Fact]
@@ -67,24 +73,30 @@ public sealed class VerifyScheduleTests
 
     [Fact]
     public void Copies_that_are_not_in_sync_are_not_compared() =>
-        VolumePlanner.Plan(Input(Last(Now - Week), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit }, Given.Uid, Now) with
+        VolumePlanner.Plan(Input(Last(Now - Week), Now, Spec(), VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit },
+            Given.Uid, Now) with
         {
             Record = Given.Record(SecondaryState.Syncing),
         }).Actions.ShouldBeEmpty();
 
     private static ReplicatedVolumeSpec Spec() => Given.Spec() with { Checkpoint = new CheckpointSpec { Interval = default(Duration) } };
 
-    private static VerifyStatus Last(DateTimeOffset completed) => new() { Id = "last", State = VerifyState.Completed, Ended = completed, LastCompleted = completed };
+    private static VerifyStatus Last(DateTimeOffset completed) =>
+        new() { Id = "last", State = VerifyState.Completed, Ended = completed, LastCompleted = completed };
 
     private static VolumeAction? Action(
-        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null, string uid = Given.Uid, DateTimeOffset? since = null) =>
-        Plan(latest, now, spec ?? Spec(), intent ?? VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit }, uid, since ?? now).Actions.SingleOrDefault();
+        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null, string uid = Given.Uid,
+        DateTimeOffset? since = null) =>
+        Plan(latest, now, spec ?? Spec(), intent ?? VolumeIntent.None, Given.Primary() with { VerifyBytesPerSecond = Limit }, uid,
+            since ?? now).Actions.SingleOrDefault();
 
     private static VolumePlan Plan(
-        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid, DateTimeOffset since) =>
+        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid,
+        DateTimeOffset since) =>
         VolumePlanner.Plan(Input(latest, now, spec, intent, primary, uid, since));
 
     private static VolumeInput Input(
-        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid, DateTimeOffset since) =>
+        VerifyStatus? latest, DateTimeOffset now, ReplicatedVolumeSpec spec, VolumeIntent intent, ObservedReplica primary, string uid,
+        DateTimeOffset since) =>
         new(uid, spec, Given.Record(), [primary, Given.Secondary()], intent) { Verify = latest, Now = now, ObservedSince = since };
 }
