@@ -42,6 +42,6 @@ internal static partial class OperatorLog
     [LoggerMessage(2300, LogLevel.Information, "volume {Volume}: {Verb} {Outcome}: {Message}")]
     public static partial void RequestSettled(this ILogger log, string volume, string verb, string outcome, string message);
 
-    [LoggerMessage(2301, LogLevel.Warning, "virtual machine {Instance} was not thawed, its agent does it after {Seconds} s: {Reason}")]
+    [LoggerMessage(2301, LogLevel.Warning, "virtual machine {Instance} was not thawed and will thaw itself after {Seconds} s: {Reason}")]
     public static partial void NotThawed(this ILogger log, string instance, double seconds, string reason);
 }

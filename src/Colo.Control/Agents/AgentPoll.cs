@@ -3,9 +3,7 @@ using Grpc.Core;
 
 namespace Colo.Control;
 
-/// <summary>The result of one status call to an agent.</summary>
 /// <param name="Reply">Null if the agent did not answer in time. An agent without the volume returns a reply with no volumes.</param>
-/// <param name="Fault">The reason for a missing reply.</param>
 internal readonly record struct AgentPoll(StatusReply? Reply, string Fault)
 {
     /// <param name="uid">Empty: all volumes.</param>

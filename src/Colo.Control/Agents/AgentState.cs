@@ -21,7 +21,6 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private long messageCount;
     private long bytes;
 
-    /// <summary>Number of messages received from the agent.</summary>
     public long MessageCount
     {
         get
@@ -78,7 +77,6 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <summary>Records an indirect heartbeat, such as a renewed Lease.</summary>
     public void RecordIndirectHeartbeat()
     {
         lock (guard)
@@ -118,7 +116,6 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    /// <exception cref="InvalidDataException">The report exceeds <see cref="ReportLimits"/>.</exception>
     public void Forget(string uid)
     {
         lock (guard)
@@ -132,7 +129,6 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// <param name="askedAt">
     /// <see cref="MessageCount"/> at the start of the poll. A slow reply must not overwrite newer reports from the stream.
     /// </param>
-    /// <exception cref="InvalidDataException">The report exceeds <see cref="ReportLimits"/>.</exception>
     public void Apply(string uid, StatusReply reply, long askedAt)
     {
         lock (guard)

@@ -34,7 +34,6 @@ internal sealed class AgentStream : IAsyncDisposable
 
     public AgentConnection Connection { get; }
 
-    /// <summary>Polls the agent and stores the reply.</summary>
     /// <returns>The error, or null on success.</returns>
     public async Task<string?> AskAsync(string uid, CancellationToken token)
     {
@@ -101,7 +100,9 @@ internal sealed class AgentStream : IAsyncDisposable
             }
 
             // Reconnect quickly if the agent answered. Otherwise back off.
-            wait = state.MessageCount != heardBefore ? options.FirstReconnect : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
+            wait = state.MessageCount != heardBefore
+                ? options.FirstReconnect
+                : wait * 2 < options.LongestReconnect ? wait * 2 : options.LongestReconnect;
             await Task.Delay(wait, time, token)
                 .ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }

@@ -15,7 +15,7 @@ namespace Colo.Control;
 /// </param>
 public sealed record AgentTls(Func<CertificateSet> Own)
 {
-    /// <summary>DNS names of which an agent's certificate must carry one, alone or with its node's name in front; *: any.</summary>
+    /// <summary>An agent's certificate must have one of these DNS names, optionally prefixed with its node. * allows any name.</summary>
     public IReadOnlyCollection<string> AgentNames { get; init; } = [CertificateNames.Agent];
 
     /// <summary>Refuses certificates that name no node.</summary>
@@ -41,7 +41,7 @@ public sealed record AgentTls(Func<CertificateSet> Own)
     public string? OwnFault()
     {
         CertificateSet own = Own();
-        return own.Distrust(own.Leaf) is { } fault ? $"this side's own certificate ({own.Leaf.Subject}) is {fault}" : null;
+        return own.Distrust(own.Leaf) is { } fault ? $"this program's own certificate ({own.Leaf.Subject}) is {fault}" : null;
     }
 
     private string? Refusal(X509Certificate2? presented, X509Certificate2Collection? sentAlong, string node)

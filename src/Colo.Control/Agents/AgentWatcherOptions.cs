@@ -18,6 +18,5 @@ public sealed record AgentWatcherOptions
     public TimeSpan LongestReconnect { get; init; } = TimeSpan.FromSeconds(2);
 }
 
-/// <summary>Something changed at a node.</summary>
 /// <param name="Uid">The volume. Null if the node's reachability, address or pools changed.</param>
 public readonly record struct AgentChange(string Node, string? Uid);

@@ -24,7 +24,7 @@ public interface IAgents
     /// <summary>True if agents push their changes, so that reconciles need not poll.</summary>
     bool AnnouncesChanges { get; }
 
-    /// <summary>The nodes to look at for this volume, beyond those that its record names.</summary>
+    /// <summary>The nodes to observe for this volume, in addition to those that its record names.</summary>
     IReadOnlyCollection<string> NodesOf(string uid);
 
     /// <summary>True if <see cref="NodesOf"/> comes from the agents' own reports, which are not trusted.</summary>

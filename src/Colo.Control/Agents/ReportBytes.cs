@@ -3,7 +3,6 @@ using Colo.Contracts;
 namespace Colo.Control;
 
 /// <summary>Limits the memory for cached reports. Thread-safe.</summary>
-/// <param name="agents">Returns the number of agents.</param>
 internal sealed class ReportBytes(Func<int> agents)
 {
     private const int StringOverheadBytes = 32;
@@ -13,7 +12,6 @@ internal sealed class ReportBytes(Func<int> agents)
     public static long Of(VolumeStatus status) =>
         status.CalculateSize() + ReportLimits.StatusOverheadBytes + (status.FormerContents.Count * StringOverheadBytes);
 
-    /// <summary>Accounts for a change in the size of one agent's cached reports.</summary>
     /// <exception cref="InvalidDataException">A limit would be exceeded. The total is unchanged.</exception>
     public void Change(long before, long after)
     {

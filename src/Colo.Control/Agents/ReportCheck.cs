@@ -12,7 +12,7 @@ namespace Colo.Control;
 /// </summary>
 internal static class ReportCheck
 {
-    /// <summary>The longest honest messages have about 500 characters. A volume's status holds a few texts of each of its nodes.</summary>
+    /// <summary>A volume's status holds a few such texts for each of its nodes.</summary>
     public const int MaxTextLength = VolumeStatus.MaxTextLength;
 
     /// <summary>Exceeds any real disk size, term or revision.</summary>

@@ -15,7 +15,7 @@ internal static class ReportLimits
     /// </summary>
     public const int MaxStatusBytes = 16 << 10;
 
-    /// <summary>In one message: each volume that an agent can hold (its --max-volumes is at most 4,096), and the node.</summary>
+    /// <summary>Limit per message: one status for each volume (--max-volumes is at most 4,096), and one for the node.</summary>
     public const int MaxStatuses = 4096 + 1;
 
     /// <summary>The limit of the agent API.</summary>

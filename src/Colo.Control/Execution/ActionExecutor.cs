@@ -6,7 +6,6 @@ namespace Colo.Control;
 /// <summary>The result of one action. Conflicts and refusals are results, not exceptions.</summary>
 public readonly record struct ActionOutcome(bool Done, string Message)
 {
-    /// <summary>The record that the action wrote.</summary>
     public VolumeRecord? Written { get; init; }
 
     public static ActionOutcome Success(string message) => new(true, message);
@@ -14,7 +13,7 @@ public readonly record struct ActionOutcome(bool Done, string Message)
     public static ActionOutcome Failure(string message) => new(false, message);
 }
 
-/// <summary>Carries out the reconciler's actions: gRPC to the agents, compare-and-swap on the record. It decides nothing.</summary>
+/// <summary>Executes planned actions by gRPC calls to the agents and compare-and-swap on the record. It makes no decisions.</summary>
 public sealed class ActionExecutor(string uid, ReplicatedVolume volume, ReconcilerOptions options, IAgents agents, IVolumeRecordStore store)
 {
     private ReplicatedVolumeSpec Spec => volume.Spec;
@@ -41,7 +40,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
                 VolumeAction.DeleteReplica delete => await DeleteAsync(delete, token),
                 VolumeAction.DeleteRecord => await DeleteRecordAsync(token),
-                _ => throw new InvalidOperationException($"no way to do {action}"),
+                _ => throw new InvalidOperationException($"unknown action {action}"),
             };
         }
         catch (RpcException e) when (!token.IsCancellationRequested)
@@ -80,7 +79,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         RecordChange change = await store.TryCreateAsync(WithId(record, seen), token);
         return change.Done
-            ? ActionOutcome.Success($"record created: term {record.Term}, primary {record.Primary}, secondary {record.Secondary}") with { Written = change.Current }
+            ? ActionOutcome.Success($"record created: term {record.Term}, primary {record.Primary}, secondary {record.Secondary}") with
+            {
+                Written = change.Current,
+            }
             : ActionOutcome.Failure("another process created the record");
     }
 
@@ -172,7 +174,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> ApplySettingsAsync(VolumeAction.ApplySettings action, CancellationToken token)
     {
-        // Preparing an open replica again under its own term takes over its settings and changes nothing else.
+        // Prepare with the current term only updates the settings of an open replica.
         PrepareRequest request = NewPrepare(action.Term, Role.Primary);
         request.Create = CreatePolicy.MustExist;
         await Client(action.Node).PrepareAsync(request, Options(token));
@@ -184,7 +186,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         CheckpointReply reply =
             await Client(action.Node).CheckpointAsync(new CheckpointRequest { Volume = Ref(action.Term) }, Options(token));
         return ActionOutcome.Success(
-            $"checkpoint {reply.Sequence} ({action.Reason}); writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
+            $"checkpoint {reply.Sequence} ({action.Reason}); "
+            + $"writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
     }
 
     private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, CancellationToken token)

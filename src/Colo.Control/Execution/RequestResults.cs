@@ -2,11 +2,11 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Determines which user requests a plan or an action has fulfilled or refused.</summary>
 internal static class RequestResults
 {
     public static IReadOnlyList<SettledRequest> Evaluate(string name, VolumePlan plan, VolumeInput input) =>
-        [.. new[] { Switchover(plan), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }.OfType<SettledRequest>()];
+        [.. new[] { Switchover(plan), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }
+            .OfType<SettledRequest>()];
 
     public static SettledRequest? Evaluate(VolumePlan plan, VolumeAction action, ActionOutcome outcome) => (plan.State, action) switch
     {
@@ -25,7 +25,7 @@ internal static class RequestResults
         (VolumeState.Rebuilding, VolumeAction.StartPrimary or VolumeAction.AttachSecondary) when outcome.Done =>
             new(RequestVerb.Resync, true, plan.Message),
 
-        // The copy is detached already. A secondary that has not noticed that yet refuses once or twice.
+        // The primary has detached the secondary. The secondary may reject a call or two before it notices that.
         (VolumeState.Rebuilding, _) when plan.Rebuild is { Step: RebuildStep.Fill } => null,
         (VolumeState.Rebuilding, _) when !outcome.Done => new(RequestVerb.Resync, false, outcome.Message),
         _ => null,
@@ -61,7 +61,10 @@ internal static class RequestResults
 
     private static SettledRequest? Checkpoint(string name, VolumePlan plan, VolumeInput input) =>
         input.Intent.Checkpoint && input.Spec.EffectiveCheckpointInterval is null
-            ? new(RequestVerb.Checkpoint, false, $"{name} takes no checkpoints, because a failover gives its latest write. Set spec.checkpoint.interval to have them (0s: only on request)")
+            ? new(
+                RequestVerb.Checkpoint, false,
+                $"{name} takes no checkpoints, because its recovery point is LatestWrite. "
+                + "Set spec.checkpoint.interval to enable them (0s: only on request)")
         : input.Intent.Checkpoint && !plan.IsInSync
             ? new(RequestVerb.Checkpoint, false, $"{name} is {plan.Phase}: {plan.Message}")
             : null;

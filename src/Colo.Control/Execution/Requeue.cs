@@ -5,7 +5,6 @@ namespace Colo.Control;
 /// <summary>Computes the delay until the next reconcile. If agents push their changes, only timers need a requeue.</summary>
 internal static class Requeue
 {
-    /// <summary>Refresh interval for progress in the status.</summary>
     private static readonly TimeSpan Progress = TimeSpan.FromSeconds(2);
 
     /// <summary>Refresh interval during a verify, which may take hours.</summary>

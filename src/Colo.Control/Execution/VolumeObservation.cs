@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The record and the agents' reports, as one reconcile observed them.</summary>
 /// <param name="RecordFault">The error from reading the record. If it is set, no decision may be made.</param>
 public sealed record VolumeObservation(
     VolumeRecord? Record, string? RecordFault, IReadOnlyList<ObservedReplica> Replicas, IReadOnlyDictionary<string, ObservedAgent> Agents)

@@ -64,7 +64,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         string[] unheard = [.. claimed.Except(observed.Select(s => s.Node), StringComparer.Ordinal)];
         if (unheard.Length > 0 && fault is null && current is null && nodes.Count == 0 && NewestRecord is null)
         {
-            fault = $"there is none, and {string.Join(", ", unheard)} reports a copy of the volume; a person must decide whether that copy is trusted";
+            fault = $"there is none, and {string.Join(", ", unheard)} reports a copy of the volume; "
+                + "an administrator must decide whether to trust that copy";
         }
         else if (unheard.Length > 0 && fault is null && poll && IsInDoubt(current, observed))
         {
@@ -84,7 +85,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return called.PoolFailingFor ?? called.SilentFor;
     }
 
-    /// <summary>An agent that reports an impossible term or revision counts as one that does not answer.</summary>
+    /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>
     private ObservedAgent RejectImplausible(ObservedAgent agent)
     {
         (long terms, long revisions) = NewestRecord is { } known
@@ -104,7 +105,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private long Newest(IEnumerable<ObservedAgent> observed) =>
         observed.Select(s => s.Volume?.RecordRevision ?? 0).Append(HighestRevision).Max();
 
-    /// <summary>The record is missing, is older than one seen before, or has another ID than the replicas know.</summary>
+    /// <summary>True if the record is missing, is older than one seen before, or has a different ID than the replicas store.</summary>
     private bool IsInDoubt(VolumeRecord? current, IEnumerable<ObservedAgent> observed) =>
         current is null || current.Revision < HighestRevision
         || observed.Any(

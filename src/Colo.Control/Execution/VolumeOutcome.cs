@@ -2,9 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The input of one reconcile.</summary>
 /// <param name="Volume">Spec, metadata and the last published status.</param>
-/// <param name="Intent">The user's pending requests.</param>
 public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Intent)
 {
     /// <summary>Nodes that have a finalizer on the volume. They may hold a replica even if the record does not name them.</summary>
@@ -51,11 +49,9 @@ public sealed record ReconcileDecision(
         _ => new(Plan.State.ToString(), Plan.Message),
     };
 
-    /// <summary>The outcome if no action runs.</summary>
     public VolumeOutcome WithoutActions() => new(Plan, Status, Seen, [StateEvent], Settled, Worked: false, VolumePlanner.IdleRecheck);
 }
 
-/// <summary>The result of one reconcile.</summary>
 /// <param name="Plan">Null: the record could not be read, and nothing was decided.</param>
 /// <param name="Settled">Includes the requests that planning settled.</param>
 /// <param name="Worked">Actions ran, and all succeeded. Reconcile again at once.</param>

@@ -22,7 +22,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private string? lastFailure;
     private long polledAt = time.GetTimestamp();
 
-    /// <summary>Reads the record and the latest reports of the agents.</summary>
     public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
         observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: false, token);
 
@@ -100,7 +99,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private bool NeedsFreshReports(VolumePlan plan)
     {
-        // A record may only seem lost because the cache is late. Also, an agent may have changed the record after its last report.
+        // The record may only seem lost because the cache lags. Also, an agent may have changed the record after its last report.
         if (plan.State == VolumeState.RecordLost)
         {
             return !BacksOff(plan);

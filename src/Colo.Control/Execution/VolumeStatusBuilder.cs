@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Builds the status of a ReplicatedVolume from the record, the plan and the agents' reports.</summary>
 public static class VolumeStatusBuilder
 {
     /// <param name="guestSocket">Overrides the agent's socket path, unless null.</param>
@@ -47,7 +46,12 @@ public static class VolumeStatusBuilder
         if (primary?.Verify is not { State: not VerifyState.Unspecified } latest)
         {
             return before is { State: VerifyState.Running } && primary is not null
-                ? before with { State = VerifyState.Interrupted, Ended = now, Message = "the agent of the primary was restarted, or another node became primary" }
+                ? before with
+                {
+                    State = VerifyState.Interrupted,
+                    Ended = now,
+                    Message = "the agent of the primary was restarted, or another node became primary",
+                }
                 : before;
         }
 
@@ -147,7 +151,12 @@ public static class VolumeStatusBuilder
 
         if (status.Suspended)
         {
-            yield return new VolumeError { Node = node, Name = "Suspended", Message = "acknowledgements of writes are held: " + status.SuspendedReason };
+            yield return new VolumeError
+            {
+                Node = node,
+                Name = "Suspended",
+                Message = "acknowledgements of writes are held: " + status.SuspendedReason,
+            };
         }
 
         if (status.Fault.Length > 0)

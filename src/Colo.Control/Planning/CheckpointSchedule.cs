@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Decides when a checkpoint is due: on request, by interval, or because the buffer fills.</summary>
 public static class CheckpointSchedule
 {
     /// <summary>Fraction of the buffer limit. The rest is for writes that arrive before the checkpoint completes.</summary>

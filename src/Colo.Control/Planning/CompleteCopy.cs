@@ -27,7 +27,8 @@ internal static class CompleteCopy
     }
 
     private static bool IsUsable(ObservedReplica copy) =>
-        copy is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted) };
+        copy is { Answers: true, PoolFailingFor: null }
+        && copy.State is not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted);
 
     private static bool IsHalfResynced(ObservedReplica copy) =>
         copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };

@@ -72,8 +72,9 @@ public static class FailoverPolicy
 
         bool isInSync = isRecorded && record.SecondaryState == SecondaryState.InSync;
         string reason =
-            isInSync ? $"the record calls {record.Secondary} in sync; if its disk holds older content anyway, the newer writes are lost"
-            : isRecorded ? $"{record.Secondary} is {record.SecondaryState} and misses writes that {record.Primary} acknowledged{UnreachableRisk(primary)}"
+            isInSync ? $"{record.Secondary} is recorded as in sync. If its disk holds older content anyway, the newer writes are lost"
+            : isRecorded ? $"{record.Secondary} is {record.SecondaryState} and misses writes that {record.Primary} "
+                + $"acknowledged{UnreachableRisk(primary)}"
             : $"{successor!.Node} holds an older copy, and may miss writes that {record.Primary} acknowledged{UnreachableRisk(primary)}";
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
@@ -123,17 +124,20 @@ public static class FailoverPolicy
             ReplicaState.Faulted => Refuse($"{survivor.Node}'s replica is faulted: {survivor.Error}", point),
             _ when point == RecoveryPoint.LastCheckpoint && (survivor.State == ReplicaState.Prepared || isRestarted
                 || survivor.LacksCheckpoint || survivor.Role != Role.Secondary) =>
-                Refuse($"{survivor.Node} holds no checkpoint. A failover with `--recovery-point LatestWrite` makes it serve what its disk holds", point),
+                Refuse(
+                    $"{survivor.Node} holds no checkpoint. "
+                    + "A failover with `--recovery-point LatestWrite` serves the current content of its disk", point),
 
-            // The record says InSync, so the resync has not begun, or its end is being recorded. The candidate itself knows which.
+            // The record says InSync, so the resync has not begun, or its end is being recorded. CheckCandidate detects which.
             _ => new(FailoverVerdict.Allowed, $"{survivor.Node} is in sync", point),
         };
     }
 
     /// <summary>The older copy may or may not lack writes. Only the primary counted them.</summary>
     private static string RecoveryAdvice(VolumeRecord record, ObservedReplica? complete) => complete is null
-        ? $". Bring {record.Primary} back: no other node that answers holds a complete copy"
-        : $". Bring {record.Primary} back. If that is impossible, {complete.Node} holds a complete older copy, which may miss the latest writes: "
+        ? $". Bring {record.Primary} back: no other reachable node holds a complete copy"
+        : $". Bring {record.Primary} back. "
+            + $"If that is impossible, {complete.Node} holds a complete older copy, which may miss the latest writes: "
             + $"`failover --force --accept-data-loss {record.Uid}` promotes it";
 
     private static FailoverDecision Refuse(string reason, RecoveryPoint point) => new(FailoverVerdict.Refused, reason, point);

@@ -76,7 +76,7 @@ public static class FailureDetector
         return new(PrimaryHealth.Dead, default, survivor switch
         {
             { Answers: true, Connected: false } => $"{silence} and has lost its connection to {survivor.Node}",
-            { Answers: true } => $"{silence} though its connection to {survivor.Node} is open: it hangs",
+            { Answers: true } => $"{silence}, although its connection to {survivor.Node} is open. It probably hangs",
             _ => silence,
         });
     }

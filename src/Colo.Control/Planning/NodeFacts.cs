@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>A storage pool of a node.</summary>
 /// <param name="FreeBytes">Space for new replicas: the smaller of free space and unreserved space.</param>
 public sealed record PoolFacts(long FreeBytes, bool Healthy = true);
 
@@ -22,7 +21,6 @@ public sealed record NodeFacts(string Name)
     /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
 
-    /// <summary>The node's pools by name.</summary>
     public IReadOnlyDictionary<string, PoolFacts> Pools { get; init; } = NoPools;
 
     /// <summary>Memory for buffers that no other volume has reserved. Null: an older agent does not report it.</summary>

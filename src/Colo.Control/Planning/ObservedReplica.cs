@@ -3,7 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>One node's replica, as its agent last reported it.</summary>
 /// <param name="SilentFor">Measured by the observer's monotonic clock. Zero: reachable.</param>
 public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 {
@@ -14,7 +13,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>Uses a timestamp instead of a duration, because the message is read later.</summary>
     public string Silence =>
-        $"{Node} has not answered since {(LastSeen is { } at ? at.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) : "the control plane started")}";
+        $"{Node} has not answered since "
+        + (LastSeen?.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) ?? "the control plane started");
 
     /// <summary>The agent announced its shutdown, so it is probably restarting.</summary>
     public bool StoppedGracefully { get; init; }
@@ -85,7 +85,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not report it.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
-    /// <summary>Secondary: it is complete, and a failover can only give its latest write.</summary>
+    /// <summary>Secondary: it is complete, but a failover can recover only its latest write.</summary>
     public bool LacksCheckpoint => State == ReplicaState.Running && HoldsCheckpoint == false;
 
     public long BufferedBytes { get; init; }

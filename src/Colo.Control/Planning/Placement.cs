@@ -6,8 +6,8 @@ namespace Colo.Control;
 public static class Placement
 {
     /// <summary>
-    /// Nodes of one rack or zone fail together: of nodes that differ in <see cref="PlacementSpec.TopologyKey"/>, those of different zones
-    /// are preferred.
+    /// Nodes of one zone fail together. So placement prefers different zones, in addition to different values of
+    /// <see cref="PlacementSpec.TopologyKey"/>.
     /// </summary>
     public const string ZoneLabel = "topology.kubernetes.io/zone";
 
@@ -58,7 +58,6 @@ public static class Placement
 
     /// <summary>Chooses a new node for the secondary of a running volume.</summary>
     /// <param name="leaving">The previous secondary's node, or null.</param>
-    /// <exception cref="PlacementException">No node fits. The message gives the reason for each node.</exception>
     public static string ChooseSecondary(
         string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
     {
@@ -79,7 +78,7 @@ public static class Placement
             .OrderByDescending(n => n.Name == spec.Placement.SecondaryNode)
             .ThenByDescending(n => n.Label(ZoneLabel) != primary.Label(ZoneLabel))
 
-            // Elsewhere the agent would keep the buffer on disk, which is slower.
+            // On a node without enough memory, the agent would keep the buffer on disk, which is slower.
             .ThenByDescending(
                 n => spec.EffectiveCheckpointInterval is null || spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
             .ThenBy(n => n.Primaries + n.Secondaries)
@@ -103,7 +102,7 @@ public static class Placement
             hash = (hash ^ c) * 16777619;
         }
 
-        // Names of nodes differ in their last characters; these two steps carry that difference into the high bits, which decide an order.
+        // Node names often differ only in their last characters. Mix that difference into the high bits, which decide the order.
         hash = (hash ^ (hash >> 16)) * 0x85ebca6b;
         hash = (hash ^ (hash >> 13)) * 0xc2b2ae35;
         return hash ^ (hash >> 16);
@@ -115,10 +114,11 @@ public static class Placement
         string same = usable.Count switch
         {
             0 => "",
-            1 => $"; {usable[0].Name} alone is left",
+            1 => $"; only {usable[0].Name} is left",
 
             // Omit the value. A user who may create volumes is often not allowed to read the labels of nodes.
-            _ => $"; {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same {spec.Placement.TopologyKey}",
+            _ => $"; {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same "
+                + spec.Placement.TopologyKey,
         };
         return text + (filter.Count > 0 ? $": {filter}" : "") + same;
     }

@@ -5,7 +5,6 @@ namespace Colo.Control;
 /// <param name="IsRequested">A user waits for the result. Otherwise the switchover runs whenever it becomes possible.</param>
 internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
-    /// <summary>Null if no switchover is pending.</summary>
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)
     {
         if (input.Intent.SwitchOverTo is { } asked)

@@ -10,9 +10,7 @@ public enum RebuildStep
     /// <summary>The primary detaches the copy and records it as Stale.</summary>
     Detach,
 
-    /// <summary>
-    /// Everything is copied. Until that is complete, the secondary keeps what it held before, as far as its buffer has room.
-    /// </summary>
+    /// <summary>The primary copies all blocks. Meanwhile the secondary keeps its previous content, if that fits into its buffer.</summary>
     Fill,
 
     /// <summary>
@@ -52,8 +50,8 @@ internal static class Rebuild
             ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is created")
             : !Descends(primary, secondary)
             ? new(RebuildStep.SetAside,
-                $"{node}'s copy has content that {primary.Node} does not know. It is set aside, and a new one is created")
-            : new(RebuildStep.Fill, $"everything is copied to {node} again. Until that ends, only {primary.Node} has a complete copy");
+                $"{node}'s copy may have writes that {primary.Node} lacks. It is set aside, and a new one is created")
+            : new(RebuildStep.Fill, $"{node} gets a full resync. Until it ends, only {primary.Node} has a complete copy");
     }
 
     /// <summary>False: the known generation IDs show that the primary's content does not descend from the secondary's.</summary>

@@ -25,7 +25,7 @@ internal static class RecordRecovery
         return record.Revision < newest
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
             : record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } replica && replica.RecordId != record.RecordId
-            ? $"the record is not the one that the replica of {replica.Node} belongs to"
+            ? $"the replica on {replica.Node} belongs to a different record"
             : null;
     }
 
@@ -66,7 +66,8 @@ internal static class RecordRecovery
         if (primaries is not [var primary])
         {
             string found = replicas.Length == 0 ? "no node reports a replica; check that the pools are mounted"
-                : $"no single node is the primary of term {term}; replicas: {string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"))}";
+                : $"no single node is the primary of term {term}; replicas: "
+                    + string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"));
             return Wait(input, $"{reason}; {found}");
         }
 
@@ -84,9 +85,9 @@ internal static class RecordRecovery
         && primary.RecordRevision >= NewestRevision(input);
 
     /// <summary>
-    /// Only the record's primary can have changed it, and only an in-sync secondary can have been promoted. True if neither happened. A
-    /// primary without a secondary has nothing to record, so do not wait for it if it is unreachable. During such a wait, the old record's
-    /// primary could start and serve.
+    /// True if no newer record can exist. Only the record's primary can change it, and only an in-sync secondary can be promoted. A primary
+    /// without a secondary has nothing to record, so do not wait for it if it is unreachable. During such a wait, the old record's primary
+    /// could start and serve.
     /// </summary>
     private static bool IsNewest(VolumeInput input, VolumeRecord known) =>
         known.Revision >= NewestRevision(input) && known.RecordId.Length > 0 && known.SecondaryState switch
@@ -123,7 +124,7 @@ internal static class RecordRecovery
             ? replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
             : null;
 
-    /// <summary>Empty: unknown. Then a second copy is placed as for any volume that has none.</summary>
+    /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         new[] { primary.PeerNode, input.Record?.Secondary, replicas.FirstOrDefault(r => r.IsSecondaryOf(primary.Term))?.Node }
             .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null)
@@ -140,7 +141,10 @@ internal static class RecordRecovery
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)
             : new VolumeAction.CreateRecord(next);
-        return Wait(input, $"{reason}; it is rebuilt: primary {next.Primary}, secondary {next.Secondary} ({next.SecondaryState})") with { Actions = [write] };
+        return Wait(input, $"{reason}; it is rebuilt: primary {next.Primary}, secondary {next.Secondary} ({next.SecondaryState})") with
+        {
+            Actions = [write],
+        };
     }
 
     private static VolumePlan Wait(VolumeInput input, string message) =>

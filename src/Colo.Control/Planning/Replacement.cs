@@ -11,7 +11,6 @@ public static class Replacement
     /// <summary>A node object that was deleted may be registered again a moment later.</summary>
     public static readonly TimeSpan GoneGrace = TimeSpan.FromSeconds(30);
 
-    /// <summary>The reason to move the secondary now, or null.</summary>
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
@@ -27,7 +26,7 @@ public static class Replacement
                 null when secondary is { Answers: false } && secondary.SilentFor >= GoneGrace => $"the node {record.Secondary} is gone",
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
                 _ when StaysAway(secondary, input.Spec.Failover.ReplaceAfter) =>
-                    $"{record.Secondary} has been away for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
+                    $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ => null,
             };
     }

@@ -16,7 +16,6 @@ public static class SpecValidation
         Join(VolumeRules.All.Where(r => !r.ForNewVolumes && !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
 
     /// <summary>The settings that an existing volume ignores, or null.</summary>
-    /// <param name="spec">The volume's spec.</param>
     /// <param name="diskSize">Null: not known.</param>
     /// <param name="replicas">Each replica stays in its original pool, even if the pool is renamed.</param>
     public static UnappliedSpec? WithoutEffect(ReplicatedVolumeSpec spec, ByteQuantity? diskSize, IEnumerable<ObservedReplica> replicas)

@@ -11,7 +11,7 @@ public enum SwitchoverStep
     /// <summary>The primary takes a checkpoint and stops acknowledging writes. All acknowledged writes are on both replicas.</summary>
     HoldWrites,
 
-    /// <summary>The record is swapped under the next term. After this step the switchover cannot be aborted.</summary>
+    /// <summary>The record gets the next term and swapped roles. After this step the switchover cannot be aborted.</summary>
     RecordSwap,
 
     Promote,
@@ -64,7 +64,9 @@ public static class Switchover
 
         return primary.IsPrimaryOf(record.Term) && primary.State == ReplicaState.Running && primary.Connected && !primary.Suspended
             ? new(SwitchoverStep.HoldWrites, $"{primary.Node} hands over to {target}")
-            : NotReady($"{primary.Node} is {primary.State}{(primary.Connected ? "" : ", not connected")}{(primary.Suspended ? ", suspended" : "")}");
+            : NotReady(
+                $"{primary.Node} is "
+                + $"{primary.State}{(primary.Connected ? "" : ", not connected")}{(primary.Suspended ? ", suspended" : "")}");
     }
 
     private static SwitchoverProgress NotReady(string reason) => new(SwitchoverStep.NotReady, reason);

@@ -9,7 +9,6 @@ namespace Colo.Control;
 internal static class Takeover
 {
     /// <param name="candidate">The recorded secondary, unless the user forced a failover to an older copy.</param>
-    /// <param name="asked">The requested recovery point.</param>
     /// <param name="isDrained">The primary stopped cleanly. Both copies are equal, so it can be attached at once.</param>
     /// <param name="isForced">A user accepts the loss of writes that the candidate misses.</param>
     public static VolumeAction[] Steps(
@@ -20,7 +19,7 @@ internal static class Takeover
             record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced), reason);
         if (candidate.Role != Role.Secondary)
         {
-            // A former primary, or one that was released for a switchover: its disk holds everything that it acknowledged.
+            // The candidate is a former primary, or was released for a switchover. Its disk holds every write that it acknowledged.
             return
             [
                 .. Checked(candidate, term, RecoveryPoint.LatestWrite, isForced),
@@ -29,7 +28,7 @@ internal static class Takeover
             ];
         }
 
-        // The record says InSync, so the latest write is complete. If a resync runs all the same, the candidate refuses.
+        // The record says InSync, so the latest data is complete. If a resync is running anyway, the candidate rejects the check.
         RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary
             ? asked
             : PointFor(candidate, asked);
@@ -61,16 +60,16 @@ internal static class Takeover
         candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
 
     /// <summary>
-    /// The former primary holds every acknowledged write, and perhaps some that were not acknowledged. So its copy stays InSync, even if a
-    /// user forced an older copy into service: until that one acknowledges a write, nothing is lost by going back. Two exceptions are
-    /// recorded as Stale.
+    /// The former primary holds every acknowledged write, and perhaps some unacknowledged ones. So it stays InSync, even after a forced
+    /// failover. Returning to it loses nothing until the new primary acknowledges a write. The two exceptions below are recorded as Stale.
     /// </summary>
     private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked)
     {
-        // The former primary cannot give the checkpoint that was asked for, only newer data.
+        // The former primary has only data that is newer than the requested checkpoint.
         bool needsCheckpoint = asked == RecoveryPoint.LastCheckpoint;
 
-        // The primary that is replaced never served under its term, or the candidate would be its secondary. It may be an older copy that was forced.
+        // The former primary never served under its term. Otherwise the candidate would be its secondary. It may be an older copy from a
+        // forced failover.
         bool neverServed =
             record.SecondaryState == SecondaryState.InSync && !(candidate.Node == record.Secondary && candidate.IsSecondaryOf(record.Term));
         return needsCheckpoint || neverServed ? SecondaryState.Stale : SecondaryState.InSync;

@@ -11,7 +11,6 @@ public static class VerifySchedule
     /// <summary>Maximum delay after an incomplete verify. The delay avoids constantly rereading an unreadable copy.</summary>
     private static readonly TimeSpan LongestRetry = TimeSpan.FromDays(1);
 
-    /// <returns>Null if no action is needed.</returns>
     public static VolumeAction? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary)
     {
         if (primary.VerifyBytesPerSecond is not { } limit)
@@ -42,7 +41,7 @@ public static class VerifySchedule
         return input.Verify is not { State: not VerifyState.Completed, Ended: { } ended } || input.Now - ended >= retry;
     }
 
-    /// <summary>The last time up to <paramref name="now"/> at which a comparison of this volume was due.</summary>
+    /// <summary>The latest time at which a verify of this volume was due.</summary>
     private static DateTimeOffset LatestMoment(string uid, TimeSpan interval, DateTimeOffset now)
     {
         long offset = (long)(interval.Ticks * (Placement.StableHash(uid, "verify") / (uint.MaxValue + 1.0)));

@@ -12,7 +12,7 @@ public abstract record VolumeAction
     /// <summary>Writes the first record, if there is still none. It gets a random ID.</summary>
     public sealed record CreateRecord(VolumeRecord Record) : VolumeAction;
 
-    /// <summary>Compare-and-swap: only while the record still is <paramref name="Expected"/>. One without an ID gets one.</summary>
+    /// <summary>Replaces the record by compare-and-swap. Adds an ID if the record has none.</summary>
     public sealed record ReplaceRecord(VolumeRecord Expected, VolumeRecord Next, string Reason) : VolumeAction;
 
     /// <param name="MustExist">The record says that this node holds data. Creating an empty replica instead would lose it.</param>
@@ -32,7 +32,7 @@ public abstract record VolumeAction
     public sealed record StartPrimary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
     /// <summary>
-    /// The primary connects to a started secondary and brings it in sync. Unless everything is to be copied, the primary decides how much.
+    /// The primary connects to a started secondary and resyncs it. It decides which blocks to copy, unless the resync is full.
     /// </summary>
     /// <param name="IsFull">As for <see cref="StartPrimary"/>.</param>
     public sealed record AttachSecondary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
@@ -45,12 +45,12 @@ public abstract record VolumeAction
 
     public sealed record Checkpoint(string Node, long Term, string Reason) : VolumeAction;
 
-    /// <summary>Begins to compare both copies, or applies the spec's limit to the comparison that is running.</summary>
-    /// <param name="Id">Names the comparison. Empty: the agent names it.</param>
+    /// <summary>Starts a verify, or applies the spec's rate limit to the running one.</summary>
+    /// <param name="Id">If it is empty, the agent chooses an ID.</param>
     /// <param name="IsRequested">The action answers a user request.</param>
     public sealed record Verify(string Node, long Term, string Id = "", bool IsRequested = false) : VolumeAction;
 
-    /// <summary>Asks the candidate whether it could serve as primary now. If it refuses, the record stays as it is.</summary>
+    /// <summary>Checks that the candidate can serve as primary now. If the check fails, the record stays unchanged.</summary>
     /// <param name="Term">The term that the candidate would serve under.</param>
     /// <param name="AcceptDataLoss">
     /// A user forces the failover. The candidate stores that, so it is known after a crash of the operator. When the former primary
@@ -60,8 +60,8 @@ public abstract record VolumeAction
 
     /// <summary>The record already names this node and term.</summary>
     /// <param name="WaitForSecondary">
-    /// The former primary answers and holds the same data: guest I/O waits until it is attached, so that no write is on one node only.
-    /// Otherwise its copy is recorded as Stale, and the new primary serves at once.
+    /// Set if the former primary is reachable and holds the same data. Guest I/O then waits until it is attached, so that every write
+    /// reaches both nodes. Otherwise the new primary records it as Stale and serves at once.
     /// </param>
     public sealed record Promote(string Node, long Term, RecoveryPoint RecoveryPoint, bool WaitForSecondary = false) : VolumeAction;
 

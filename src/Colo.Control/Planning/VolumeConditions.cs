@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Maps a <see cref="VolumeState"/> to the phase and the conditions of the status.</summary>
 public static class VolumeConditions
 {
     public static VolumePhase PhaseOf(VolumeState state, VolumeRecord? record, ObservedReplica? primary)
@@ -54,7 +53,8 @@ public static class VolumeConditions
             Condition(ConditionType.FailoverInProgress, failingOver, failingOver ? reason : "None", failingOver ? plan.Message : ""),
             Condition(ConditionType.SpecApplied, unapplied is null, unapplied?.Reason ?? "AsSpecified", unapplied?.Message ?? ""),
             Condition(ConditionType.BufferFull, full is not null, full is null ? "BelowHighWater" : "BufferPressure",
-                full is null ? "" : $"{full.Node}: {new ByteQuantity(full.BufferedBytes).ToDisplayString()} of {new ByteQuantity(full.BufferLimitBytes).ToDisplayString()}"),
+                full is null ? "" : $"{full.Node}: {new ByteQuantity(full.BufferedBytes).ToDisplayString()} of "
+                    + $"{new ByteQuantity(full.BufferLimitBytes).ToDisplayString()}"),
         ];
     }
 

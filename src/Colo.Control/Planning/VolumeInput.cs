@@ -2,8 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Everything that a decision is made from. No clock, no I/O: the same input gives the same plan.</summary>
-/// <param name="Record">Null if there is no record yet.</param>
+/// <summary>The whole input of the planner. The planner reads no clock and does no I/O, so the same input gives the same plan.</summary>
 /// <param name="Nodes">The nodes that may hold a replica. Without candidates: all nodes, in order of preference.</param>
 public sealed record VolumeInput(
     string Uid, ReplicatedVolumeSpec Spec, VolumeRecord? Record, IReadOnlyList<ObservedReplica> Nodes, VolumeIntent Intent)
@@ -30,10 +29,9 @@ public sealed record VolumeInput(
     /// <summary>Time after which a deletion skips an unreachable node. Null: never.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 
-    /// <summary>The size of the disk as the last status gave it; null: unknown.</summary>
+    /// <summary>The disk size in the last status. Null: unknown.</summary>
     public ByteQuantity? DiskSizeBefore { get; init; }
 
-    /// <summary>The current or last verify, or null.</summary>
     public VerifyStatus? Verify { get; init; }
 
     public DateTimeOffset Now { get; init; }
@@ -41,11 +39,11 @@ public sealed record VolumeInput(
     /// <summary>The time at which this control plane first observed the volume.</summary>
     public DateTimeOffset ObservedSince { get; init; }
 
-    /// <summary>Null: there is no disk yet, or no agent that has it has answered.</summary>
+    /// <summary>Null if no agent has reported a disk yet.</summary>
     public ByteQuantity? DiskSize =>
         Nodes.FirstOrDefault(n => n.SizeBytes > 0) is { } made ? new ByteQuantity(made.SizeBytes) : DiskSizeBefore;
 
-    /// <summary>The spec with the size that the disk has, if there is one.</summary>
+    /// <summary>The spec with the actual size of the disk, if that is known.</summary>
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
 
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);

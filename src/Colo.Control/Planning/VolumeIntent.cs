@@ -15,7 +15,6 @@ public sealed record VolumeIntent
 
     public FailoverRequest? Failover { get; init; }
 
-    /// <summary>Requests an immediate checkpoint.</summary>
     public bool Checkpoint { get; init; }
 
     /// <summary>The node whose replica gets a full resync.</summary>
@@ -34,7 +33,6 @@ public sealed record VolumeIntent
         now - RequestedAt > RequestLifetime ? new VolumeIntent { Delete = Delete } : this;
 }
 
-/// <summary>A failover that a person asks for.</summary>
 /// <param name="OfTerm">
 /// The term that the user saw. Once the record has a higher term, the request is fulfilled and never applies again.
 /// </param>

@@ -41,18 +41,21 @@ public static class VolumePlanner
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
             VolumeState.Promoting when primary.State == ReplicaState.Prepared
                 && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
-                Wait(state, $"{primary.Node} no longer holds its last checkpoint; with spec.failover.recoveryPoint LatestWrite its disk is taken as it is", IdleRecheck),
+                Wait(
+                    state,
+                    $"{primary.Node} no longer holds its last checkpoint. "
+                    + "Set spec.failover.recoveryPoint to LatestWrite to serve its current disk", IdleRecheck),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, PromotionPoint(input, primary))]),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
-            VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} waits for the arbiter", BusyRecheck),
+            VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} is waiting for access to the volume's record", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
-            VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the second copy moves to {diagnosis.ReplacementNode}",
+            VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding =>
                 Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
-                $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it does not count as in sync any more",
+                $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it is no longer in sync",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
             VolumeState.SecondaryLost =>
                 Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
@@ -60,8 +63,9 @@ public static class VolumePlanner
             VolumeState.SecondaryStopped =>
                 Act(state, $"{secondary!.Node} is ready to be started{Refusal(primary)}", Connect(record, primary, startSecondary: true)),
             VolumeState.Committing when primary.State == ReplicaState.FailoverFailed => Wait(state,
-                $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It tries again until the disk takes the writes", IdleRecheck),
-            VolumeState.Committing => Wait(state, $"{primary.Node} commits its buffer; it serves meanwhile", IdleRecheck),
+                $"{primary.Node} serves, but cannot write its buffer to its disk ({primary.Error}). It keeps retrying", IdleRecheck),
+            VolumeState.Committing =>
+                Wait(state, $"{primary.Node} serves the guest while it writes its checkpoint buffer to its disk", IdleRecheck),
             VolumeState.Unattached => Act(state, $"{primary.Node} has not attached {secondary!.Node} yet{Refusal(primary)}",
                 Connect(record, primary, startSecondary: false)),
             VolumeState.Syncing =>
@@ -72,7 +76,8 @@ public static class VolumePlanner
         };
         if (plan.Actions.Count == 0 && LacksId(record, primary))
         {
-            plan = plan with { Actions = [new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "it gets an ID")] };
+            plan =
+                plan with { Actions = [new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "adding a record ID")] };
         }
 
         if (plan.Actions.Count == 0 && diagnosis.SpecFault is null && HasOutdatedSettings(input.Spec, record, primary))
@@ -166,12 +171,13 @@ public static class VolumePlanner
     }
 
     /// <summary>
-    /// If no copy may take over, the primary's replica is opened again once its pool is healthy: the fault may be over, or the pool
-    /// mounted. It is never created empty. One that is open and holds its writes waits for its secondary, and needs no call.
+    /// If no replica may take over, reopens the primary once its pool is healthy. The fault may have ended, or the pool may be mounted now.
+    /// The primary is never created empty. An open primary that holds its writes is waiting for its secondary and needs no call.
     /// </summary>
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
-        string reason = $"{diagnosis.Verdict.Reason}; no failover: {FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason}";
+        string reason = $"{diagnosis.Verdict.Reason}; no failover: "
+            + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason;
         return OpenAgain(input, diagnosis) is { } open
             ? Act(VolumeState.PrimaryLost, reason, open)
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
@@ -183,10 +189,11 @@ public static class VolumePlanner
         record.SecondaryState == SecondaryState.InSync && primary is { Connected: true, Serves: true } && primary.IsPrimaryOf(record.Term)
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
-    /// <summary>Null: its agent does not answer, or there is nothing to open.</summary>
+    /// <summary>Null if the agent is unreachable or there is nothing to open.</summary>
     private static VolumeAction.PreparePrimary? OpenAgain(VolumeInput input, VolumeDiagnosis diagnosis) =>
         diagnosis.Verdict.Health == PrimaryHealth.Faulted
-        && diagnosis.Primary is { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null, Suspended: false }
+        && diagnosis.Primary is
+            { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null, Suspended: false }
             ? Open(input, diagnosis.Primary, mustExist: true)
             : null;
 
@@ -208,7 +215,7 @@ public static class VolumePlanner
         VolumeAction prepare = new VolumeAction.PrepareSecondary(
             secondary.Node, record.Term, primary.Node, MustExist: record.SecondaryState == SecondaryState.InSync);
         string message = secondary.State == ReplicaState.Faulted
-            ? $"{secondary.Node}'s replica is faulted ({secondary.Error}); it is opened again"
+            ? $"{secondary.Node}'s replica is faulted ({secondary.Error}) and is being reopened"
             : $"{secondary.Node} becomes secondary of term {record.Term}";
         return primary.State is ReplicaState.FailingOver or ReplicaState.FailoverFailed
             ? Act(VolumeState.SecondaryUnprepared, message, prepare)
@@ -230,7 +237,7 @@ public static class VolumePlanner
     {
         string? due = CheckpointSchedule.Due(input.Spec, input.Intent.Checkpoint, primary, secondary);
         string message = state == VolumeState.Protected ? $"{secondary.Node} is in sync"
-            : $"{secondary.Node} is in sync and waits for a checkpoint: a failover gives the last one, and it holds none";
+            : $"{secondary.Node} is in sync and waits for a checkpoint. A failover needs one, because the recovery point is LastCheckpoint";
         bool takesCheckpoints = input.Spec.EffectiveCheckpointInterval is not null;
         VolumeAction[] actions =
         [
@@ -261,7 +268,7 @@ public static class VolumePlanner
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch
     {
-        null => $"{primary.Node} serves alone: there is no secondary",
+        null => $"{primary.Node} is degraded: there is no secondary",
         { State: ReplicaState.Faulted, Answers: true } => $"{secondary.Node}'s replica is faulted: {secondary.Error}",
         { PoolFailingFor: not null, Answers: true } => $"the pool of {secondary.Node} fails its probe ({secondary.PoolFault})",
         _ => $"{secondary.Silence}; its copy is {record.SecondaryState} in the record",

@@ -29,15 +29,13 @@ public enum VolumeState
     Syncing,
     LinkBroken,
 
-    /// <summary>Both copies are in sync, but a failover gives the last checkpoint, and the secondary has none.</summary>
+    /// <summary>Both replicas are in sync, but the recovery point is LastCheckpoint and the secondary has no checkpoint.</summary>
     CheckpointMissing,
     Protected,
 }
 
-/// <summary>The decision of one reconcile.</summary>
 /// <param name="Actions">The actions to run, in order. Empty: wait.</param>
 /// <param name="Message">The reason, for the status.</param>
-/// <param name="RecheckAfter">Delay until the next reconcile.</param>
 public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> Actions, string Message, TimeSpan RecheckAfter)
 {
     public VolumePhase Phase { get; init; }
@@ -67,14 +65,11 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 
     public DeletionProgress? Deletion { get; init; }
 
-    /// <summary>The target of a pending switchover.</summary>
     public string? TargetPrimary { get; init; }
 
-    /// <summary>The part of the spec that is not or cannot be applied, or null.</summary>
     public UnappliedSpec? Unapplied { get; init; }
 }
 
-/// <summary>Why a part of the spec is not applied.</summary>
 /// <param name="Reason">One word in CamelCase.</param>
 public sealed record UnappliedSpec(string Reason, string Message)
 {

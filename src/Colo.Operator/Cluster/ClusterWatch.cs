@@ -53,12 +53,10 @@ public sealed class ClusterWatch : IDisposable
         watcher.Changed += OnAgent;
     }
 
-    /// <summary>A volume that this version cannot read.</summary>
     public event Action<UnreadableObject>? Unreadable;
 
     public AgentWatcher Agents => watcher;
 
-    /// <summary>Completes when all informers have synced.</summary>
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
 
     /// <summary>

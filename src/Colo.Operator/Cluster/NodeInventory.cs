@@ -14,7 +14,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private static readonly TimeSpan Freshness = TimeSpan.FromSeconds(1);
 
-    /// <summary>For an agent that was asked to create a copy and never reports it.</summary>
+    /// <summary>Ends the reservation if the agent never reports the new replica.</summary>
     private static readonly TimeSpan ReservationTimeout = TimeSpan.FromMinutes(1);
 
     private readonly Lock guard = new();

@@ -3,7 +3,6 @@ using Colo.Kubernetes;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>ReplicatedVolume as Colo.Kubernetes reads and writes it.</summary>
 public static class ResourceVolumes
 {
     /// <summary>A volume with status and managed fields has about 10 KiB.</summary>

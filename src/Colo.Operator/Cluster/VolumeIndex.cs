@@ -36,7 +36,7 @@ public sealed class VolumeIndex
         }
     }
 
-    /// <summary>Volumes with a replica, a role or a finalizer there, and those that still look for nodes.</summary>
+    /// <summary>The volumes with a replica, a role or a finalizer on this node, and those that are not placed yet.</summary>
     public IReadOnlyList<ObjectKey> OfNode(string node)
     {
         lock (guard)

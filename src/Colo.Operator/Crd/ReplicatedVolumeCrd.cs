@@ -3,7 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>Generates the CustomResourceDefinition of <see cref="ReplicatedVolume"/>.</summary>
 public static class ReplicatedVolumeCrd
 {
     internal const string Header = "Generated from src/Colo.Contracts by `make crds`. Do not edit.";

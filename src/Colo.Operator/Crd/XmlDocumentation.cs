@@ -19,7 +19,8 @@ internal static class XmlDocumentation
     {
         Type type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
         bool isOurs = type.Assembly == property.DeclaringType!.Assembly;
-        string? own = Find(property.DeclaringType.Assembly, $"P:{Name(property.DeclaringType)}.{property.Name}") ?? (isOurs ? Of(type) : null);
+        string? own = Find(property.DeclaringType.Assembly, $"P:{Name(property.DeclaringType)}.{property.Name}")
+            ?? (isOurs ? Of(type) : null);
         if (!type.IsEnum)
         {
             return own;

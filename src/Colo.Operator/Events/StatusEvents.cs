@@ -114,7 +114,8 @@ public static class StatusEvents
             {
                 yield return new(
                     EventReason.StaleReplicaRefused,
-                    $"{replica.Node} came back with a copy of term {replica.Term} and was refused: term {now.Term} is served by {now.CurrentPrimary}",
+                    $"{replica.Node} returned with a replica of term {replica.Term} and was rejected. "
+                    + $"{now.CurrentPrimary} is the primary of term {now.Term}",
                     IsWarning: true);
             }
         }
@@ -126,9 +127,7 @@ public static class StatusEvents
         select new VolumeEvent(
             EventReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
 
-    /// <summary>
-    /// A difference is reported when the first one is found, and again with the final count when the comparison has ended.
-    /// </summary>
+    /// <summary>Reports the first difference at once, and the final count when the verify ends.</summary>
     private static IEnumerable<VolumeEvent> Verify(VerifyStatus? before, ReplicatedVolumeStatus now)
     {
         if (now.Verify is not { } verify)
@@ -142,7 +141,8 @@ public static class StatusEvents
         {
             yield return new(
                 EventReason.CopiesDiffered,
-                $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}; these blocks are copied from {now.CurrentPrimary}",
+                $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}; "
+                + $"these blocks are copied from {now.CurrentPrimary}",
                 IsWarning: true);
         }
 

@@ -35,9 +35,8 @@ public static class EventReason
     public const string ReplicaLeftBehind = "ReplicaLeftBehind";
     public const string QuiesceFailed = "QuiesceFailed";
 
-    /// <summary>A comparison found blocks in which the two copies differed.</summary>
+    /// <summary>A verify found differences between the replicas.</summary>
     public const string CopiesDiffered = "CopiesDiffered";
 
-    /// <summary>A comparison of the two copies could not be completed.</summary>
     public const string VerifyFailed = "VerifyFailed";
 }

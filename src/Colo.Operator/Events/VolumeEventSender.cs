@@ -11,7 +11,6 @@ internal sealed class VolumeEventSender(EventRecorder recorder)
         ResourceVolumes.Type.ReferenceTo(volume), volumeEvent.IsWarning ? EventType.Warning : EventType.Normal, volumeEvent.Reason,
         volumeEvent.Message);
 
-    /// <summary>An object that cannot be read as a volume at all.</summary>
     public void Unreadable(UnreadableObject volume) => recorder.Record(
         ResourceVolumes.Type.ReferenceTo(new Resource<ReplicatedVolume>(volume.Metadata, null!)), EventType.Warning,
         EventReason.InvalidSpec,

@@ -9,7 +9,7 @@ namespace Colo.Operator.Hosting;
 /// <summary>Limits for the unauthenticated listener of metrics and probes.</summary>
 internal static class MetricsLimits
 {
-    /// <summary>Prometheus, perhaps two of them, and the kubelet's probes.</summary>
+    /// <summary>Enough for two Prometheus servers and the kubelet's probes.</summary>
     private const int Connections = 64;
 
     /// <summary>From a request's first byte to the end of its headers; a scraper sends them at once.</summary>

@@ -17,7 +17,6 @@ using k8s;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Registers the services and endpoints of the process.</summary>
 public static class OperatorHost
 {
     /// <param name="replace">Lets a test replace services.</param>

@@ -7,7 +7,6 @@ using Prometheus;
 
 namespace Colo.Operator.Metrics;
 
-/// <summary>The operator's metrics: phases, failovers and agents.</summary>
 internal sealed class VolumeMetrics
 {
     private static readonly string[] PhaseLabels = ["namespace", "volume", "phase"];

@@ -6,7 +6,6 @@ namespace Colo.Operator.Quiesce;
 public interface IGuestQuiesce
 {
     /// <summary>Freezes the volume's guest. Disposing the result always thaws it.</summary>
-    /// <exception cref="QuiesceException">The freeze failed.</exception>
     Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token);
 }
 

@@ -7,8 +7,8 @@ using k8s;
 namespace Colo.Operator.Quiesce;
 
 /// <summary>
-/// Freezes through KubeVirt's subresource of a VirtualMachineInstance, which asks the guest's agent. The guest thaws itself after
-/// <see cref="ThawsItself"/>: an operator that dies in between leaves no frozen guest behind.
+/// Freezes a guest through KubeVirt's subresource of its VirtualMachineInstance. The guest thaws itself after <see cref="ThawsItself"/>, so
+/// a crash of the operator cannot leave it frozen.
 /// </summary>
 public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> log) : IGuestQuiesce
 {
@@ -37,7 +37,8 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
             throw new QuiesceException($"{InstanceKey}: '{instance}' is not a name of a virtual machine");
         }
 
-        string path = $"apis/subresources.kubevirt.io/v1/namespaces/{Uri.EscapeDataString(volume.Metadata.Namespace)}/virtualmachineinstances/{Uri.EscapeDataString(instance)}";
+        string path = $"apis/subresources.kubevirt.io/v1/namespaces/{Uri.EscapeDataString(volume.Metadata.Namespace)}"
+            + $"/virtualmachineinstances/{Uri.EscapeDataString(instance)}";
         Action endTurn = await TakeTurnAsync(path, instance, token);
         Frozen frozen = new(this, log, $"{path}/unfreeze", instance, endTurn);
         try
@@ -122,7 +123,7 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
         {
             try
             {
-                // Passes no token: a guest must be thawed whatever ended the checkpoint.
+                // Pass no token, because the guest must thaw even if the checkpoint was cancelled.
                 await owner.PutAsync(path, "{}", instance, CancellationToken.None);
             }
             catch (QuiesceException e)

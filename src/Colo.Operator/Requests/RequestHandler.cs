@@ -19,7 +19,6 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     /// <summary>A request may become possible within seconds, for example when a new operator has heard from all agents.</summary>
     private static readonly TimeSpan RefusalDelay = TimeSpan.FromSeconds(5);
 
-    /// <summary>Attempts to remove an annotation if writes conflict.</summary>
     private const int MaxAttempts = 5;
 
     /// <summary>Applies while a request is pending.</summary>
@@ -121,7 +120,10 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         for (int attempt = 0; attempt < MaxAttempts && latest is not null && latest.Uid == session.Uid
             && ValueOf(latest, request.Name) == request.Value; attempt++)
         {
-            JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = latest.ResourceVersion, ["annotations"] = annotations.DeepClone() } };
+            JsonObject patch = new()
+            {
+                ["metadata"] = new JsonObject { ["resourceVersion"] = latest.ResourceVersion, ["annotations"] = annotations.DeepClone() },
+            };
             try
             {
                 session.Wrote(await volumes.MergePatchAsync(latest.Key, patch, null, token));

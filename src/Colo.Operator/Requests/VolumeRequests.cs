@@ -167,7 +167,7 @@ public sealed record VolumeRequests
         if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || ofTerm <= 0)
         {
             unreadable.Add(new(RequestName.Failover, RequestOutcome.Refused,
-                $"{RequestAnnotation.Failover}: the term that you saw (status.term), not '{term}'"));
+                $"{RequestAnnotation.Failover}: expected the current term (status.term), not '{term}'"));
             return null;
         }
 
@@ -187,7 +187,7 @@ public sealed record VolumeRequests
     {
         if (value is { Length: 0 })
         {
-            unreadable.Add(new(name, RequestOutcome.Refused, $"{RequestAnnotation.Of(name)[0]}: the name of a node, not ''"));
+            unreadable.Add(new(name, RequestOutcome.Refused, $"{RequestAnnotation.Of(name)[0]}: expected the name of a node, not ''"));
             return null;
         }
 

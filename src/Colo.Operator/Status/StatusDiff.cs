@@ -27,7 +27,11 @@ public static class StatusDiff
             ? new ResyncStatus { Percent = Math.Floor(resync.Percent / ProgressStep) }
             : null,
         Verify = status.Verify is { } verify
-            ? verify with { Percent = Math.Floor(verify.Percent / ProgressStep), DifferentBytes = new(Math.Min(verify.DifferentBytes.Bytes, 1)) }
+            ? verify with
+            {
+                Percent = Math.Floor(verify.Percent / ProgressStep),
+                DifferentBytes = new(Math.Min(verify.DifferentBytes.Bytes, 1)),
+            }
             : null,
         Conditions = [.. status.Conditions.Select(c => c with { Message = "", LastTransitionTime = null, ObservedGeneration = null })],
         Term = 0,

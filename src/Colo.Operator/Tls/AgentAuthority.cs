@@ -16,8 +16,6 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
     private const int SerialBytes = 16;
 
     /// <returns>The certificate in PEM. Only the public key comes from the request.</returns>
-    /// <exception cref="CryptographicException">The CA files are invalid.</exception>
-    /// <exception cref="IOException">The CA files cannot be read.</exception>
     public string Sign(PublicKey key, string node)
     {
         using X509Certificate2 authority = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);

@@ -68,12 +68,11 @@ internal sealed class AgentRequest
 
     /// <summary>Why the request is denied for this pod. Null: it is allowed.</summary>
     /// <param name="pod">The freshly read pod, or null if it does not exist.</param>
-    /// <param name="account">Name of the agents' service account.</param>
     public string? RefusalFor(V1Pod? pod, string account)
     {
         if (pod is null || pod.Metadata.Uid != podUidAsked)
         {
-            return $"the pod {Pod} that asked is gone";
+            return $"the requesting pod {Pod} is gone";
         }
 
         if (pod.Spec?.ServiceAccountName != account || string.IsNullOrEmpty(pod.Spec.NodeName))
@@ -84,7 +83,8 @@ internal sealed class AgentRequest
         string needed = AgentCertificates.NameOf(pod.Spec.NodeName);
         return names is [var one] && string.Equals(one, needed, StringComparison.OrdinalIgnoreCase)
             ? null
-            : $"the pod {Pod} may have a certificate for {needed}, not for {(names.Length == 0 ? "no DNS name" : string.Join(", ", names))}";
+            : $"the pod {Pod} may have a certificate for {needed}, "
+                + $"not for {(names.Length == 0 ? "no DNS name" : string.Join(", ", names))}";
     }
 
     /// <summary>The requesting pod, as authenticated by the API server. Null if the token is not bound to a pod.</summary>

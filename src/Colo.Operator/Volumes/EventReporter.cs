@@ -42,7 +42,8 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         {
             events.Send(session.Volume, new(
                 EventReason.RolledBack,
-                $"{record.Secondary} had changed up to {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} alone before term {record.Term}; "
+                $"{record.Secondary} had changed up to {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} without replication "
+                + $"before term {record.Term}; "
                 + $"these blocks are overwritten with those of {record.Primary}",
                 IsWarning: true));
         }

@@ -61,7 +61,7 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
     [Theory]
     [InlineData("foreign", "is not signed by a trusted CA")]
-    [InlineData("expired", "this side's own certificate (CN=colo-operator) is valid from")]
+    [InlineData("expired", "this program's own certificate (CN=colo-operator) is valid from")]
     [InlineData("agent", "must be for colo-operator")]
     public async Task The_operators_bad_certificate_is_named_and_costs_no_write(string fault, string words)
     {

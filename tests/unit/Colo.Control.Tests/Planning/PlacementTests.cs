@@ -25,7 +25,7 @@ public sealed class PlacementTests
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
         Refusal(spec, Node("a", rack: "1"), Node("b")).ShouldBe(
-            "two nodes are needed; of 2 nodes 1 cannot be used: b: without the label rack of placement.topologyKey; a alone is left");
+            "two nodes are needed; of 2 nodes 1 cannot be used: b: without the label rack of placement.topologyKey; only a is left");
     }
 
     [Fact]
@@ -61,7 +61,7 @@ public sealed class PlacementTests
         text.ShouldContain("f: has no storage pool 'default'");
         text.ShouldContain("g: less than 1Gi left in storage pool 'default'");
         text.ShouldContain("h: its storage pool 'default' fails its probe");
-        text.ShouldEndWith("; i alone is left");
+        text.ShouldEndWith("; only i is left");
     }
 
     [Fact]
