@@ -6,7 +6,7 @@ namespace Colo.Contracts;
 /// </summary>
 public sealed record ReplicatedVolumeStatus
 {
-    /// <summary>Summary of the volume's state. It is not updated while no operator runs.</summary>
+    /// <summary>Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime.</summary>
     public VolumePhase Phase { get; init; }
 
     /// <summary>Explanation of the phase.</summary>
@@ -76,6 +76,12 @@ public sealed record ReplicatedVolumeStatus
 
     /// <summary>The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied and BufferFull.</summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
+
+    /// <summary>
+    /// Time at which the operator last wrote this status. It does so at least every 3 minutes, or less often if there are more than 300
+    /// volumes. If this time is older, the operator may be down and the phase may be wrong.
+    /// </summary>
+    public DateTimeOffset? LastUpdateTime { get; init; }
 
     /// <summary>The metadata.generation on which this status is based.</summary>
     public long? ObservedGeneration { get; init; }

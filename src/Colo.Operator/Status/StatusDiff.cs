@@ -42,6 +42,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        LastUpdateTime = null,
 
         // The writer sets this field, and the publisher compares it separately.
         ObservedGeneration = null,
@@ -56,6 +57,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        LastUpdateTime = null,
         ObservedGeneration = null,
     };
 }

@@ -16,6 +16,11 @@ internal sealed class StatusPublisher
     private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(10);
     private const int CounterWritesPerSecond = 20;
 
+    /// <summary>An unchanged status is written too, so that its age in `kubectl get` shows whether an operator runs.</summary>
+    private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromMinutes(1);
+
+    private const int HeartbeatsPerSecond = 5;
+
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(5);
 
     private readonly StatusWriter<ReplicatedVolume> writer;
@@ -43,11 +48,13 @@ internal sealed class StatusPublisher
         ReplicatedVolumeStatus before = session.Before;
         bool isSignificant =
             session.Volume.Value.Status?.ObservedGeneration != session.Volume.Metadata.Generation || StatusDiff.Differs(before, now);
-        if (!isSignificant && !(CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now)))
+        bool isRequired = isSignificant || (CountersAreDue(session) && StatusDiff.DiffersAtAll(before, now));
+        if (!isRequired && !HeartbeatIsDue(session))
         {
             return true;
         }
 
+        now = now with { LastUpdateTime = time.GetUtcNow() };
         using CancellationTokenSource bound = CancellationTokenSource.CreateLinkedTokenSource(token);
         bound.CancelAfter(WriteTimeout);
         try
@@ -62,7 +69,7 @@ internal sealed class StatusPublisher
         catch (Exception e) when (e is ApiException || (e is OperationCanceledException && !token.IsCancellationRequested))
         {
             log.StatusNotWritten(session.Volume.Key.ToString(), e.Message);
-            return false;
+            return !isRequired;
         }
 
         session.Published = now;
@@ -93,6 +100,12 @@ internal sealed class StatusPublisher
         {
             session.ServedTerm = now.Term;
         }
+    }
+
+    private bool HeartbeatIsDue(VolumeSession session)
+    {
+        double seconds = Math.Max(HeartbeatInterval.TotalSeconds, (double)sessions.Count / HeartbeatsPerSecond);
+        return time.GetElapsedTime(session.PublishedAt).TotalSeconds >= seconds * session.HeartbeatJitter;
     }
 
     private bool CountersAreDue(VolumeSession session)

@@ -25,6 +25,9 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// </summary>
     public long PublishedAt { get; set; }
 
+    /// <summary>A factor from 1 to 2, so that the status heartbeats of all volumes are not due together.</summary>
+    public double HeartbeatJitter { get; } = 1 + Random.Shared.NextDouble();
+
     /// <summary>The name of a request, its annotation's value, and since when it waits.</summary>
     public (string Name, string Value, long Since)? Waiting { get; set; }
 

@@ -1,8 +1,14 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Status;
+using Colo.Operator.Volumes;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Crd.Tests;
 
@@ -62,6 +68,7 @@ public abstract class StatusTests(CrdFixture crd)
             },
             new() { Type = ConditionType.Degraded, Status = "Unknown", Reason = "NotSeen" },
         ],
+        LastUpdateTime = SomeTimeAgo - TimeSpan.FromHours(10),
         ObservedGeneration = 1,
     };
 
@@ -100,17 +107,45 @@ public abstract class StatusTests(CrdFixture crd)
         string space = await NewVolumeAsync();
         (await WriteStatusAsync(space, Full)).IsSuccess.ShouldBeTrue();
         string[] lines = (await crd.Admin.OutputAsync("get", "rvol", "-n", space)).TrimEnd().Split('\n');
-        Cells(lines[0]).ShouldBe(["NAME", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"]);
+        Cells(lines[0]).ShouldBe(["NAME", "PHASE", "UPDATED", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"]);
         string[] row = Cells(lines[1]);
-        row[..5].ShouldBe(["disk", "Protected", "node-a", "node-b", "InSync"]);
-        row[5].ShouldMatch("^[0-9]+m[0-9]*s?$");
-        row[6].ShouldBe("1Gi");
-        row[7].ShouldMatch("^[0-9]+[sm]");
+        row[..6].ShouldBe(["disk", "Protected", "10h", "node-a", "node-b", "InSync"]);
+        row[6].ShouldMatch("^[0-9]+m[0-9]*s?$");
+        row[7].ShouldBe("1Gi");
+        row[8].ShouldMatch("^[0-9]+[sm]");
 
         string[] wide = (await crd.Admin.OutputAsync("get", "rvol", "-n", space, "-o", "wide")).TrimEnd().Split('\n');
-        Cells(wide[0])[8..].ShouldBe(["MODE", "POOL", "TERM", "MESSAGE"]);
-        Cells(wide[1])[8..11].ShouldBe(["HighAvailability", "default", "7"]);
+        Cells(wide[0])[9..].ShouldBe(["MODE", "POOL", "TERM", "MESSAGE"]);
+        Cells(wide[1])[9..12].ShouldBe(["HighAvailability", "default", "7"]);
         wide[1].TrimEnd().ShouldEndWith(Full.Message);
+    }
+
+    [Fact]
+    public async Task An_unchanged_status_gets_a_new_update_time_after_one_to_two_minutes()
+    {
+        ObjectKey key = new(await NewVolumeAsync(), "disk");
+        FakeTimeProvider time = new();
+        using k8s.Kubernetes api = KubernetesConnection.Open(KubernetesConnection.FindConfiguration(crd.Server.AdminKubeconfig));
+        ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type);
+
+        // A Pending status needs no agents, and causes no Events or metrics.
+        VolumeSessions sessions = new(api, agents: null!, new(), time, NullLogger<VolumeSessions>.Instance);
+        StatusPublisher publisher = new(api, sessions, events: null!, metrics: null!, time, NullLogger<StatusPublisher>.Instance);
+
+        (await PublishAfterAsync(0)).ShouldBe(time.Start);
+        (await PublishAfterAsync(59)).ShouldBe(time.Start);
+        (await PublishAfterAsync(61)).ShouldBe(time.Start.AddMinutes(2));
+        (await PublishAfterAsync(59)).ShouldBe(time.Start.AddMinutes(2));
+
+        async Task<DateTimeOffset?> PublishAfterAsync(int seconds)
+        {
+            time.Advance(TimeSpan.FromSeconds(seconds));
+            Resource<ReplicatedVolume> volume = await volumes.GetAsync(key, CancellationToken.None);
+            VolumeSession session = sessions.Of(volume);
+            session.Begin(volume);
+            await publisher.PublishAsync(session, new() { Phase = VolumePhase.Pending }, plan: null, CancellationToken.None);
+            return (await volumes.GetAsync(key, CancellationToken.None)).Value.Status?.LastUpdateTime;
+        }
     }
 
     [Fact]

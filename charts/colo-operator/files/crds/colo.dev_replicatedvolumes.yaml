@@ -25,6 +25,10 @@ spec:
     - name: Phase
       type: string
       jsonPath: .status.phase
+    - name: Updated
+      type: date
+      jsonPath: .status.lastUpdateTime
+      description: Age of the status. It keeps growing while no operator runs.
     - name: Primary
       type: string
       jsonPath: .status.currentPrimary
@@ -98,7 +102,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               mode:
-                description: "How much of the VM survives the loss of its node. HighAvailability: The VM boots again on the other node. MicroCheckpoint: VM state is saved with each checkpoint. Colo: A secondary VM runs on the other node. This field cannot be changed back from Colo."
+                description: "Level of protection if the VM's node is lost. HighAvailability: The VM boots again on the other node. MicroCheckpoint: VM state is saved with each checkpoint. Colo: A secondary VM runs on the other node. This field cannot be changed back from Colo."
                 type: string
                 enum:
                 - HighAvailability
@@ -165,7 +169,7 @@ spec:
                     pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
                     default: "2Gi"
                   onFull:
-                    description: "What happens when the buffer reaches its limit. Checkpoint: A checkpoint is taken at once. Until it is complete, the only recovery point is LatestWrite. Detach: The secondary is marked Stale, and the primary continues without it."
+                    description: "Action to take when the buffer reaches its limit. Checkpoint: A checkpoint is taken at once. Until it is complete, the only recovery point is LatestWrite. Detach: The secondary is marked Stale, and the primary continues without it."
                     type: string
                     enum:
                     - Checkpoint
@@ -182,7 +186,7 @@ spec:
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                   quiesce:
-                    description: "Whether the guest's filesystems are frozen during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them."
+                    description: "Method of freezing the guest's filesystems during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them."
                     type: string
                     enum:
                     - None
@@ -190,11 +194,11 @@ spec:
                     default: None
                 default: {}
               failover:
-                description: What the operator does if a node is lost.
+                description: Behaviour of the operator if a node is lost.
                 type: object
                 properties:
                   policy:
-                    description: "Who starts a failover. Automatic: The operator starts it if the primary is lost and the secondary is in sync. Manual: You start it with `kubectl colo failover`."
+                    description: "Selects automatic or manual failover. Automatic: The operator starts it if the primary is lost and the secondary is in sync. Manual: You start it with `kubectl colo failover`."
                     type: string
                     enum:
                     - Automatic
@@ -207,13 +211,13 @@ spec:
                     - LatestWrite
                     - LastCheckpoint
                   heartbeatTimeout:
-                    description: How long the primary's agent must be unreachable, by the operator's clock, before a failover starts. This field must be from 500ms to 5m.
+                    description: Time for which the primary's agent must be unreachable, by the operator's clock, before a failover starts. This field must be from 500ms to 5m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                   replaceAfter:
-                    description: How long the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. This field must be 0 (never) or at least 30s.
+                    description: Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. This field must be 0 (never) or at least 30s.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
@@ -310,7 +314,7 @@ spec:
             type: object
             properties:
               phase:
-                description: Summary of the volume's state. It is not updated while no operator runs.
+                description: Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime.
                 type: string
                 enum:
                 - Pending
@@ -356,7 +360,7 @@ spec:
                 description: Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.
                 type: string
               initialized:
-                description: Whether a guest may have written to the volume. From then on its primary never starts with an empty disk.
+                description: True once a guest may have written to the volume. From then on its primary never starts with an empty disk.
                 type: boolean
               recordContent:
                 description: Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
@@ -393,10 +397,10 @@ spec:
                       description: The state that the agent reports, or Unreachable.
                       type: string
                     online:
-                      description: Whether the agent is reachable and its storage works. An online replica may still be out of sync.
+                      description: True if the agent is reachable and its storage works. An online replica may still be out of sync.
                       type: boolean
                     inSync:
-                      description: Whether the replica holds every acknowledged write.
+                      description: True if the replica holds every acknowledged write.
                       type: boolean
                     term:
                       description: The highest term this replica has seen.
@@ -444,7 +448,7 @@ spec:
                     type: string
                     format: date-time
                   lastPause:
-                    description: How long the last checkpoint paused the guest's writes.
+                    description: Time for which the last checkpoint paused the guest's writes.
                     type: string
                   bufferedBytes:
                     description: Amount of data that the secondary has buffered since the last checkpoint.
@@ -503,7 +507,7 @@ spec:
                     - Failed
                     - NotSupported
                   percent:
-                    description: How much of the disk has been compared, 0 to 100.
+                    description: Progress from 0 to 100.
                     type: number
                     format: double
                   differentBytes:
@@ -610,6 +614,10 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
+              lastUpdateTime:
+                description: Time at which the operator last wrote this status. It does so at least every 3 minutes, or less often if there are more than 300 volumes. If this time is older, the operator may be down and the phase may be wrong.
+                type: string
+                format: date-time
               observedGeneration:
                 description: The metadata.generation on which this status is based.
                 type: integer
