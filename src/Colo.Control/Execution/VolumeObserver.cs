@@ -19,19 +19,24 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> poolFailingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> missingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
 
-    /// <summary>The highest revision of the record that was read or written here, or that an agent has reported.</summary>
-    public long HighestRevision { get; private set; }
+    /// <summary>The highest revision that was read, written or reported. For a confirmed record, only its own nodes count.</summary>
+    public long HighestRevision => reportedRevisions.Where(r => !IsRecordConfirmed || NewestRecord!.Names(r.Key))
+        .Select(r => r.Value).Append(NewestRecord?.Revision ?? 0).Max();
+
+    /// <summary>
+    /// This process has seen the recorded primary serve while neither recorded node contradicted the record. Only the control plane changes
+    /// the nodes of a record, so <see cref="NewestRecord"/> names the right ones from then on, even after a restore.
+    /// </summary>
+    public bool IsRecordConfirmed { get; private set; }
 
     /// <summary>The newest record that was read or written here.</summary>
     public VolumeRecord? NewestRecord { get; private set; }
 
-    public void Remember(VolumeRecord found)
-    {
+    public void Remember(VolumeRecord found) =>
         NewestRecord = NewestRecord is { } known && known.Revision >= found.Revision ? known : found;
-        HighestRevision = Math.Max(HighestRevision, found.Revision);
-    }
 
     /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();
@@ -42,6 +47,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <remarks>
     /// A node that only claims to hold the volume is ignored. Otherwise a compromised agent could report a newer copy of any volume and
     /// become its primary. The exception is a lost or restored record: the newest copy may be on a node that only the lost record named.
+    /// <see cref="ReportTrust"/> then asks the user.
     /// </remarks>
     public async Task<VolumeObservation> ObserveAsync(string pool, IEnumerable<string> more, bool poll, CancellationToken token)
     {
@@ -60,7 +66,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         }
 
         observed = [.. observed.Select(RejectImplausible)];
-        HighestRevision = Newest(observed);
+        RememberRevisions(observed);
         string[] unheard = [.. claimed.Except(observed.Select(s => s.Node), StringComparer.Ordinal)];
         if (unheard.Length > 0 && fault is null && current is null && nodes.Count == 0 && NewestRecord is null)
         {
@@ -70,11 +76,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         else if (unheard.Length > 0 && fault is null && poll && IsInDoubt(current, observed))
         {
             observed.AddRange((await LookAsync(unheard, poll, token)).Select(RejectImplausible));
-            HighestRevision = Newest(observed);
+            RememberRevisions(observed);
         }
 
-        return new(
-            current, fault, [.. observed.Select(s => ToReplica(s, pool))], observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
+        ObservedReplica[] replicas = [.. observed.Select(s => ToReplica(s, pool))];
+        IsRecordConfirmed |= current is not null && current.Revision == NewestRecord!.Revision
+            && replicas.Any(r => r.Node == current.Primary && r.IsPrimaryOf(current.Term) && r.Serves)
+            && !replicas.Any(r => current.Names(r.Node) && ReportTrust.Contradicts(r, current));
+        return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
     }
 
     /// <summary>How long the node has been unreachable, or its pool has failed its probe. Also refreshes the other nodes.</summary>
@@ -102,8 +111,13 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return new(agent.Node, since > TimeSpan.Zero ? since : TimeSpan.FromTicks(1), agent.LastSeen, agent.Status, null);
     }
 
-    private long Newest(IEnumerable<ObservedAgent> observed) =>
-        observed.Select(s => s.Volume?.RecordRevision ?? 0).Append(HighestRevision).Max();
+    private void RememberRevisions(IEnumerable<ObservedAgent> observed)
+    {
+        foreach (ObservedAgent agent in observed)
+        {
+            reportedRevisions[agent.Node] = Math.Max(reportedRevisions.GetValueOrDefault(agent.Node), agent.Volume?.RecordRevision ?? 0);
+        }
+    }
 
     /// <summary>True if the record is missing, is older than one seen before, or has a different ID than the replicas store.</summary>
     private bool IsInDoubt(VolumeRecord? current, IEnumerable<ObservedAgent> observed) =>

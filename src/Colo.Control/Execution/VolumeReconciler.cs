@@ -91,6 +91,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
             NewestRecord = observer.NewestRecord,
+            IsRecordConfirmed = observer.IsRecordConfirmed,
+            TrustedNodes = ReportTrust.Parse(
+                request.Volume.Metadata.Annotations?.GetValueOrDefault(ReportTrust.Annotation), observer.NewestRecord),
             Verify = VolumeStatusBuilder.Verify(request.Volume.Status?.Verify, primary, time.GetUtcNow()),
             Now = time.GetUtcNow(),
             ObservedSince = observedSince,

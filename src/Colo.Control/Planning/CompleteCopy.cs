@@ -11,9 +11,10 @@ internal static class CompleteCopy
     public static ObservedReplica? Newest(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsHalfResynced(secondary) ? secondary : null;
-        if (primary is { Answers: true, Serves: true, PoolFailingFor: null })
+        if (primary is { Answers: true, Serves: true, PoolFailingFor: null }
+            || (newest is not null && record.SecondaryState == SecondaryState.InSync))
         {
-            // A copy that the record no longer names is needed only if the primary is lost.
+            // A copy that the record no longer names is needed only if no recorded copy has every write.
             return newest;
         }
 

@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>
 /// Rebuilds a record that is gone, or that was restored from a backup, from what the replicas report. A new record is created only for a
 /// volume that never had a replica. The rebuilt record continues above the highest revision that was seen, so that every replica accepts
-/// it.
+/// it. <see cref="ReportTrust"/> limits which nodes it may name.
 /// </summary>
 internal static class RecordRecovery
 {
@@ -26,6 +26,8 @@ internal static class RecordRecovery
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
             : record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } replica && replica.RecordId != record.RecordId
             ? $"the replica on {replica.Node} belongs to a different record"
+            : replicas.FirstOrDefault(r => r.Term > record.Term && input.TrustedNodes.Contains(r.Node)) is { } ahead
+            ? $"an old copy of the record was restored: it has term {record.Term}, and {ahead.Node} has term {ahead.Term}"
             : null;
     }
 
@@ -35,11 +37,16 @@ internal static class RecordRecovery
         long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0)
             .Append(input.NewestRecord?.Term ?? 0).Max();
         ObservedReplica[] primaries = [.. replicas.Where(r => r.IsPrimaryOf(term) && r.State != ReplicaState.Fenced)];
-        ObservedReplica? secondary = primaries is [var serving] ? InSyncSecondaryOf(serving, replicas) : null;
+        ObservedReplica? secondary =
+            primaries is [var serving] && !IsOutdated(serving, input.KnownRecord) ? InSyncSecondaryOf(serving, replicas) : null;
         string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node)];
-        if (IsForced(input)
-            && (primaries is [var only] ? only : Newest(replicas.Where(r => r.State != ReplicaState.Faulted))) is { } chosen)
+        if (IsForced(input) && ForcedChoice(input, primaries, replicas) is { } chosen)
         {
+            if (!ReportTrust.MayBeNamed(input, chosen.Node))
+            {
+                return AskUser(input, chosen, null);
+            }
+
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
@@ -51,7 +58,7 @@ internal static class RecordRecovery
             return rebuild with { Actions = [.. Takeover.Checked(chosen, term + 1, point, isForced: true), .. rebuild.Actions, serve] };
         }
 
-        if (input.NewestRecord is { } known && IsNewest(input, known))
+        if (input.NewestRecord is { } known && IsNewest(input, known) && replicas.All(r => r.Term <= known.Term))
         {
             return Write(input, known, reason);
         }
@@ -71,10 +78,31 @@ internal static class RecordRecovery
             return Wait(input, $"{reason}; {found}");
         }
 
+        if (!ReportTrust.MayBePrimary(input, primary.Node) || (secondary is not null && !ReportTrust.MayBeNamed(input, secondary.Node)))
+        {
+            return AskUser(input, primary, secondary);
+        }
+
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
         SecondaryState state =
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state), reason);
+    }
+
+    /// <summary>The newest copy. If the user has named nodes, only their copies count.</summary>
+    private static ObservedReplica? ForcedChoice(VolumeInput input, ObservedReplica[] primaries, ObservedReplica[] replicas)
+    {
+        bool IsWanted(ObservedReplica replica) => input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node);
+        return primaries is [var only] && IsWanted(only)
+            ? only
+            : Newest(replicas.Where(r => r.State != ReplicaState.Faulted && IsWanted(r)));
+    }
+
+    private static VolumePlan AskUser(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary)
+    {
+        string consent = ReportTrust.ConsentFor(input, secondary is null ? [primary.Node] : [primary.Node, secondary.Node]);
+        string claim = $"{primary.Node} reports the newest copy{(secondary is null ? "" : $", with {secondary.Node} as its secondary")}";
+        return Wait(input, $"{claim}, which the record does not confirm. {ReportTrust.Advice(input, consent)}") with { Consent = consent };
     }
 
     /// <summary>
@@ -96,6 +124,11 @@ internal static class RecordRecovery
             SecondaryState.Syncing => HasReported(input, known.Primary),
             _ => true,
         };
+
+    /// <summary>The primary has recorded the loss of its secondary since it sent this report.</summary>
+    private static bool IsOutdated(ObservedReplica primary, VolumeRecord? known) =>
+        known is { SecondaryState: not SecondaryState.InSync } && known.RecordId == primary.RecordId
+        && known.Revision > primary.RecordRevision;
 
     private static bool HasReported(VolumeInput input, string node) => input.Replica(node) is { } view && !MayHoldUnseenData(input, view);
 
@@ -127,7 +160,7 @@ internal static class RecordRecovery
     /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         new[] { primary.PeerNode, input.Record?.Secondary, replicas.FirstOrDefault(r => r.IsSecondaryOf(primary.Term))?.Node }
-            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null)
+            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null && ReportTrust.MayBeNamed(input, n))
         ?? (input.Candidates is null ? input.Nodes.FirstOrDefault(n => n.Node != primary.Node)?.Node : null)
         ?? "";
 

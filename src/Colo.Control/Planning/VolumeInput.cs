@@ -23,6 +23,15 @@ public sealed record VolumeInput(
     /// <summary>The newest record that this process has read or written.</summary>
     public VolumeRecord? NewestRecord { get; init; }
 
+    /// <summary>The newer of <see cref="Record"/> and <see cref="NewestRecord"/>. It does not depend on any report.</summary>
+    public VolumeRecord? KnownRecord => Record is null || NewestRecord?.Revision > Record.Revision ? NewestRecord : Record;
+
+    /// <summary>See <see cref="VolumeObserver.IsRecordConfirmed"/>.</summary>
+    public bool IsRecordConfirmed { get; init; }
+
+    /// <summary>Nodes whose reports the user allows to overrule the record.</summary>
+    public IReadOnlyCollection<string> TrustedNodes { get; init; } = [];
+
     /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
@@ -41,7 +50,9 @@ public sealed record VolumeInput(
 
     /// <summary>Null if no agent has reported a disk yet.</summary>
     public ByteQuantity? DiskSize =>
-        Nodes.FirstOrDefault(n => n.SizeBytes > 0) is { } made ? new ByteQuantity(made.SizeBytes) : DiskSizeBefore;
+        Nodes.FirstOrDefault(n => n.SizeBytes > 0 && ReportTrust.MayBeNamed(this, n.Node)) is { } made
+            ? new ByteQuantity(made.SizeBytes)
+            : DiskSizeBefore;
 
     /// <summary>The spec with the actual size of the disk, if that is known.</summary>
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;

@@ -19,6 +19,25 @@ public static class VolumePlanner
             return Deletion.Plan(input);
         }
 
+        ObservedReplica[] ignored = ReportTrust.Ignored(input);
+        if (ignored.Length == 0)
+        {
+            return PlanFromReports(input);
+        }
+
+        VolumePlan plan = PlanFromReports(input with { Nodes = [.. input.Nodes.Except(ignored)] });
+        string[] nodes = [.. ignored.Select(n => n.Node)];
+        string consent = ReportTrust.ConsentFor(input, input.TrustedNodes.Where(n => input.Replica(n) is not null).Union(nodes));
+        return plan.Consent is not null ? plan : plan with
+        {
+            Consent = consent,
+            Message = $"{plan.Message}; {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
+                + ReportTrust.Advice(input, consent),
+        };
+    }
+
+    private static VolumePlan PlanFromReports(VolumeInput input)
+    {
         if (RecordRecovery.ReasonFor(input) is { } reason)
         {
             return RecordRecovery.Plan(input, reason);

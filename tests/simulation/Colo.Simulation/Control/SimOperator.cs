@@ -62,6 +62,13 @@ internal sealed class SimOperator
 
                 (Situation, Message) = (plan.State, plan.Message);
                 world.Coverage.Count($"situation:{plan.State}");
+                if (plan.Consent is { } consent)
+                {
+                    // No simulated agent lies, so the user consents at once.
+                    Dictionary<string, string> annotations = new() { [ReportTrust.Annotation] = consent };
+                    volume = volume with { Metadata = volume.Metadata with { Annotations = annotations } };
+                    world.Trace.Log($"the user trusts {consent}");
+                }
             }
 
             foreach (ReconcileEvent happened in result.Events.Where(e => e.Failed || e.Kind != Situation.ToString()))

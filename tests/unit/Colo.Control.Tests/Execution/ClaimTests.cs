@@ -25,6 +25,25 @@ public sealed class ClaimTests
     }
 
     [Fact]
+    public async Task A_former_holder_neither_takes_nor_stops_a_volume_without_the_users_consent()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        VolumeRecord before = volume.Record;
+        await using FakeAgent hostile = await ClaimAsync(volume, before.RecordId);
+        volume.Holders.Add("node-x");
+
+        Trust(volume, $"node-x@{before.Revision - 1}");
+        VolumeOutcome outcome = await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the volume is protected");
+
+        outcome.Status.Message.ShouldContain($"colo.dev/trust=node-x@{before.Revision}");
+        volume.Record.ShouldBe(before);
+
+        Trust(volume, $"node-x@{before.Revision}");
+        await volume.UntilAsync(_ => volume.Record.Primary == "node-x", "the record is rebuilt");
+    }
+
+    [Fact]
     public async Task A_new_volume_that_an_agent_claims_waits_for_a_user()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
@@ -72,6 +91,11 @@ public sealed class ClaimTests
         volume.Record.Term.ShouldBe(before.Term);
         volume.Record.Revision.ShouldBeLessThan(before.Revision + 100);
     }
+
+    private static void Trust(VolumeFixture volume, string consent) => volume.Volume = volume.Volume with
+    {
+        Metadata = volume.Volume.Metadata with { Annotations = new Dictionary<string, string> { [ReportTrust.Annotation] = consent } },
+    };
 
     private static async Task<FakeAgent> ClaimAsync(VolumeFixture volume, string recordId)
     {

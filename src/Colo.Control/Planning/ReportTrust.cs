@@ -1,0 +1,63 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>
+/// Decides which reports may overrule the record. A copy that is newer than the record means that an old record was restored, or that the
+/// agent lies. If the control plane cannot tell which, it keeps every copy and asks the user.
+/// </summary>
+public static class ReportTrust
+{
+    /// <summary>The user's consent: <c>NODE[,NODE]@REVISION</c>. It expires when the record's revision changes.</summary>
+    public const string Annotation = ReplicatedVolume.Group + "/trust";
+
+    internal static string[] Parse(string? consent, VolumeRecord? known) =>
+        consent?.Split('@') is [var nodes, var revision] && revision == $"{known?.Revision ?? 0}" ? nodes.Split(',') : [];
+
+    internal static string ConsentFor(VolumeInput input, IEnumerable<string> nodes) =>
+        $"{string.Join(',', nodes)}@{input.KnownRecord?.Revision ?? 0}";
+
+    /// <summary>Fixed nodes have no annotations. There, the other node is always the recorded secondary.</summary>
+    internal static string Advice(VolumeInput input, string consent) =>
+        "If the record was restored from a backup and you trust this report, run " + (input.Candidates is null
+            ? $"`failover --force --accept-data-loss {input.Uid}`"
+            : $"`kubectl annotate --overwrite rvol NAME {Annotation}={consent}`");
+
+    /// <summary>Nodes outside a confirmed record that contradict it. The planner neither uses nor deletes their copies.</summary>
+    internal static ObservedReplica[] Ignored(VolumeInput input) => input is { IsRecordConfirmed: true, KnownRecord: { } known }
+        ? [.. input.Nodes.Where(n => !MayBeNamed(input, n.Node) && Contradicts(n, known))]
+        : [];
+
+    /// <summary>True if a rebuilt record may name the node. Without any record, the finalizers say which nodes were given a copy.</summary>
+    internal static bool MayBeNamed(VolumeInput input, string node) =>
+        input.TrustedNodes.Contains(node)
+        || (input.KnownRecord is { } known ? known.Names(node) : input.Holders.Count == 0 || input.Holders.Contains(node));
+
+    /// <summary>The recorded secondary needs more than its own report to become the primary of a rebuilt record.</summary>
+    internal static bool MayBePrimary(VolumeInput input, string node)
+    {
+        if (input.KnownRecord is not { } known || node != known.Secondary || input.TrustedNodes.Contains(node))
+        {
+            return MayBeNamed(input, node);
+        }
+
+        if (input.Replica(known.Primary) is not { } former)
+        {
+            return false;
+        }
+
+        // An agent learns a revision only from the record, so its peer cannot cause this report.
+        bool hasSteppedDown =
+            !former.Serves && former.RecordRevision > known.Revision && Math.Max(former.Term, former.HighestTerm) > known.Term;
+        bool isFailoverDue = known.SecondaryState == SecondaryState.InSync && input.Spec.Failover.Policy != FailoverMode.Manual
+            && FailureDetector.Evaluate(former, input.Replica(node), input.Spec.Failover.HeartbeatTimeout, known.MayHoldData).Health
+                is PrimaryHealth.Dead or PrimaryHealth.Faulted;
+        return hasSteppedDown || isFailoverDue;
+    }
+
+    internal static bool Names(this VolumeRecord record, string node) => node == record.Primary || node == record.Secondary;
+
+    internal static bool Contradicts(ObservedReplica replica, VolumeRecord record) =>
+        replica.RecordRevision > record.Revision || replica.Term > record.Term
+        || (replica.RecordId.Length > 0 && record.RecordId.Length > 0 && replica.RecordId != record.RecordId);
+}
