@@ -41,7 +41,8 @@ internal sealed class AncestryChecks(SimWorld world)
         GenerationId from = announcement.IsEqual ? announcement.To : announcement.From;
         if (isFull)
         {
-            target.Generations.Add(from);
+            // Even an incomplete copy descends from its source.
+            target.Generations.UnionWith([from, .. source.Generations]);
             return;
         }
 
