@@ -10,6 +10,10 @@ namespace Colo.Linux;
 internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> syncData, SlowFlushNote? slowFlush = null)
 {
     private readonly Lock gate = new();
+
+    /// <summary>The numbers of the running syncs and FUA writes, in order. Guarded by its own monitor.</summary>
+    private readonly List<long> running = [];
+    private long begun;
     private IoRequest? waiting;
     private bool active;
     private int failure;
@@ -54,15 +58,11 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
             return Failure;
         }
 
+        long call = Begin();
         SlowFlushNote.Flush? noted = slowFlush?.Begin();
         BlockStatus status = syncData();
         noted?.End(hasLost: status != BlockStatus.Ok);
-        if (status != BlockStatus.Ok)
-        {
-            Latch(status);
-        }
-
-        return Failure;
+        return End(call, status);
     }
 
     public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
@@ -72,28 +72,50 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
             return Failure;
         }
 
+        long call = Begin();
         SlowFlushNote.Flush? noted = slowFlush?.Begin();
         BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);
-            return Failure;
+            return End(call, status);
         }
 
-        // A plain write shows whether the write failed (nothing is lost) or its sync (earlier pages may be lost). It must not reuse pages
-        // whose writeback has failed (see RawFile.DisposeAsync).
+        // A plain write shows whether the write was rejected (nothing is lost) or its sync failed (earlier pages may be lost). It must not
+        // reuse pages whose writeback has failed (see RawFile.DisposeAsync).
         descriptor.DropCache(offsetBytes, source.Length);
-        BlockStatus plain = descriptor.Write(offsetBytes, source);
-        noted?.End(hasLost: plain == BlockStatus.Ok);
-        if (plain == BlockStatus.Ok)
-        {
-            Latch(status);
-        }
-
+        bool hasLost = descriptor.Write(offsetBytes, source) is BlockStatus.Ok or BlockStatus.IoError;
+        noted?.End(hasLost);
+        End(call, hasLost ? status : BlockStatus.Ok);
         return status;
     }
 
-    private void Latch(BlockStatus status) => Interlocked.CompareExchange(ref failure, (int)status, (int)BlockStatus.Ok);
+    private long Begin()
+    {
+        lock (running)
+        {
+            running.Add(++begun);
+            return begun;
+        }
+    }
+
+    /// <summary>Linux gives an error to only one of several concurrent calls. So a call succeeds only after the others have.</summary>
+    private BlockStatus End(long call, BlockStatus status)
+    {
+        Interlocked.CompareExchange(ref failure, (int)status, (int)BlockStatus.Ok);
+        lock (running)
+        {
+            running.Remove(call);
+            Monitor.PulseAll(running);
+            long lastConcurrent = begun;
+            while (Failure == BlockStatus.Ok && running.Count > 0 && running[0] <= lastConcurrent)
+            {
+                Monitor.Wait(running);
+            }
+        }
+
+        return Failure;
+    }
 
     private IoRequest? TakeGroup()
     {

@@ -123,13 +123,14 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     /// <summary>Never retries, because the kernel reports a lost page only once.</summary>
     public BlockStatus SyncData() => Result(Libc.Fdatasync(Number));
 
-    /// <summary>True if the file has no name any more. It asks for no timestamps, which would make the next write update them.</summary>
-    public bool IsDeleted()
+    public bool IsDeletedOrShorterThan(long lengthBytes)
     {
+        // Asking for timestamps would make the next write update them.
+        const uint Mask = Constants.STATX_NLINK | Constants.STATX_SIZE;
         StatxBuffer stat;
-        return Libc.Statx(Number, string.Empty, Constants.AT_EMPTY_PATH, Constants.STATX_NLINK, &stat) == 0
-            && (stat.Mask & Constants.STATX_NLINK) != 0
-            && stat.Links == 0;
+        return Libc.Statx(Number, string.Empty, Constants.AT_EMPTY_PATH, Mask, &stat) == 0
+            && (stat.Mask & Mask) == Mask
+            && (stat.Links == 0 || (long)stat.Size < lengthBytes);
     }
 
     public BlockStatus SyncAll() => Result(Libc.Fsync(Number));

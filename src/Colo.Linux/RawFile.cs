@@ -384,8 +384,9 @@ public sealed class RawFile : ILocalDisk
     private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer bounce) =>
         facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce) : descriptor.Write(offsetBytes, source);
 
-    /// <summary>Nothing in a deleted file is durable, although Linux syncs it without an error.</summary>
-    private BlockStatus SyncData() => descriptor.IsDeleted() ? BlockStatus.IoError : descriptor.SyncData();
+    /// <summary>A deleted or truncated file has lost data, although Linux syncs it without an error.</summary>
+    private BlockStatus SyncData() =>
+        descriptor.IsDeletedOrShorterThan(facts.IsBlockDevice ? 0 : LengthBytes) ? BlockStatus.IoError : descriptor.SyncData();
 
     private BlockStatus Synced(IoRequest request, BlockStatus status) =>
         status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;

@@ -14,6 +14,9 @@ public sealed class SlowFlushNote(string path)
     private readonly Lock gate = new();
     private int slow;
 
+    /// <summary>The file is empty if a flush was only slow.</summary>
+    public bool HasFailed => new FileInfo(path) is { Exists: true, Length: > 0 };
+
     /// <summary>
     /// If a former process left the file, drops the disk's page cache and deletes the file. Pages whose writeback failed look clean. A
     /// resync would copy them, although no flush ever writes them to this disk.
@@ -29,15 +32,17 @@ public sealed class SlowFlushNote(string path)
 
     internal Flush Begin() => new(this);
 
-    private void Change(int by)
+    private void Change(int by, bool hasFailed = false)
     {
         int before = slow;
         slow += by;
         try
         {
-            if (before == 0 && slow > 0)
+            if (hasFailed || (before == 0 && slow > 0))
             {
-                File.WriteAllBytes(path, []);
+                // A hole needs no space in the tmpfs.
+                using FileStream file = File.Create(path);
+                file.SetLength(hasFailed ? 1 : 0);
             }
             else if (before > 0 && slow == 0)
             {
@@ -67,15 +72,14 @@ public sealed class SlowFlushNote(string path)
         public void End(bool hasLost)
         {
             late.Dispose();
-            if (hasLost)
-            {
-                Note();
-            }
-
             lock (note.gate)
             {
                 hasEnded = true;
-                if (isNoted && !hasLost)
+                if (hasLost)
+                {
+                    note.Change(1, hasFailed: true);
+                }
+                else if (isNoted)
                 {
                     note.Change(-1);
                 }

@@ -9,12 +9,12 @@ internal static class VerifyOutcome
     {
         string different = verify.DifferentBytes.Bytes == 0
             ? ""
-            : $"{verify.DifferentBytes.ToDisplayString()} differed and were copied from the primary";
+            : $"{verify.DifferentBytes.ToDisplayString()} differed";
         return verify.State switch
         {
             VerifyState.Running => string.Create(
                 CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
-            VerifyState.Completed => different.Length > 0 ? different : "both copies are equal",
+            VerifyState.Completed => different.Length > 0 ? $"{different} and were copied from the primary" : "both copies are equal",
             _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: "
                 + $"{verify.Message}{(different.Length > 0 ? "; " : "")}{different}",
         };

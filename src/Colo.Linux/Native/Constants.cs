@@ -36,6 +36,7 @@ internal static class Constants
     public const int AT_SYMLINK_NOFOLLOW = 0x100;
     public const int AT_EMPTY_PATH = 0x1000;
     public const uint STATX_NLINK = 0x4;
+    public const uint STATX_SIZE = 0x200;
     public const uint STATX_BASIC_STATS = 0x7ff;
     public const uint STATX_BTIME = 0x800;
     public const uint STATX_DIOALIGN = 0x2000;

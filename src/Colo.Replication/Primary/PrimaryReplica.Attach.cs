@@ -98,6 +98,7 @@ public sealed partial class PrimaryReplica
         {
             // This must follow the switch to Replicating. Only from then on is every acknowledged write on both disks.
             await (lineage?.TryEndAsync(added.Number) ?? new(true));
+            Recovered();
             await RecordInSyncAtOnceAsync(added, token);
         }
         else

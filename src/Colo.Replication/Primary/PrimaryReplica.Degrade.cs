@@ -14,9 +14,6 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private static readonly TimeSpan HoldReadsAfter = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>How often the record is read while the primary waits for a failover.</summary>
-    private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
-
     /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
     private static readonly TimeSpan DiskTimeout = TimeSpan.FromSeconds(10);
 
@@ -25,8 +22,6 @@ public sealed partial class PrimaryReplica
 
     private const string DiskHung = "its disk does not answer";
 
-    /// <summary>The detached secondary should become primary, because it may have acknowledged writes that this disk lacks.</summary>
-    private volatile bool awaitsTakeover;
     private ITimer? peerTimeoutTimer;
 
     /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
@@ -35,18 +30,15 @@ public sealed partial class PrimaryReplica
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false) => Degrade(
         reason,
         status,
-        [ServeState.Replicating],
-        mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && Attached is { Link.Lost.IsCompleted: false },
-        allowTakeover: true);
+        ServeState.Replicating,
+        mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && Attached is { Link.Lost.IsCompleted: false });
 
     /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>
     /// <param name="from">The call does nothing in any other state.</param>
     /// <param name="mayHaveLostWrites">The next resync copies everything that the secondary had not flushed.</param>
-    /// <param name="allowTakeover">See <see cref="WaitForTakeoverAsync"/>.</param>
-    private void Degrade(
-        string reason, BlockStatus status, ReadOnlySpan<ServeState> from, bool mayHaveLostWrites = false, bool allowTakeover = false)
+    private void Degrade(string reason, BlockStatus status, ServeState from, bool mayHaveLostWrites = false)
     {
-        if (!serve.TryChange(from, ServeState.Suspended, reason))
+        if (!serve.TryChange([from], ServeState.Suspended, reason))
         {
             return;
         }
@@ -56,7 +48,7 @@ public sealed partial class PrimaryReplica
             errors.Report(ReplicationError.Forward, status, reason);
         }
 
-        tasks.Own(Task.Run(() => DegradeAsync(reason, mayHaveLostWrites, allowTakeover)));
+        tasks.Own(Task.Run(() => DegradeAsync(reason, mayHaveLostWrites, from)));
     }
 
     /// <summary>
@@ -73,7 +65,7 @@ public sealed partial class PrimaryReplica
         await calls.WaitAsync(token);
         try
         {
-            Degrade(reason, status, [ServeState.Waiting]);
+            Degrade(reason, status, ServeState.Waiting);
         }
         finally
         {
@@ -84,7 +76,7 @@ public sealed partial class PrimaryReplica
     /// <summary>Degrades on request, and returns when the state is Degraded.</summary>
     private async Task DegradeAndWaitAsync(string reason, CancellationToken token)
     {
-        Degrade(reason, BlockStatus.Ok, [ServeState.Replicating]);
+        Degrade(reason, BlockStatus.Ok, ServeState.Replicating);
         while (true)
         {
             Task changed = serve.Changed;
@@ -101,42 +93,13 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// If this disk may lack acknowledged writes that the secondary has, gives the control plane time to make the secondary primary. After
-    /// that time this primary serves what it has, as any disk does after a power loss.
-    /// </summary>
-    /// <param name="from">The wait ends in any other state.</param>
-    private async Task WaitForTakeoverAsync(ServeState from)
-    {
-        bool mayMissWrites = lineage is { Record.MayMissWrites: true } || options.HasFailedFlush();
-        if (!mayMissWrites || records.Current is not { SecondaryState: SecondaryState.InSync })
-        {
-            return;
-        }
-
-        awaitsTakeover = true;
-        long began = time.GetTimestamp();
-        while (serve.State == from && time.GetElapsedTime(began) < options.TakeoverTimeout)
-        {
-            if (await records.PollAsync(tasks.Closing) == RecordOutcome.Superseded)
-            {
-                Fence($"the record names {records.Primary}");
-                break;
-            }
-
-            await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
-        }
-
-        awaitsTakeover = false;
-    }
-
-    /// <summary>
     /// Records Stale, then marks the ranges that may be on one disk only, then releases the acknowledgements. In this order no acknowledged
     /// write is lost or missed by the next resync.
     /// </summary>
-    private async Task DegradeAsync(string reason, bool mayHaveLostWrites, bool allowTakeover)
+    private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
         DisconnectSecondary();
-        Task<RecordOutcome> recording = RecordStaleAsync(allowTakeover);
+        Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating && !mayHaveLostWrites);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)
         {
             serve.HoldReads();
@@ -157,13 +120,9 @@ public sealed partial class PrimaryReplica
         serve.TryChange([ServeState.Suspended], ServeState.Degraded, reason);
     }
 
-    private async Task<RecordOutcome> RecordStaleAsync(bool allowTakeover)
+    private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
-        if (allowTakeover)
-        {
-            await WaitForTakeoverAsync(ServeState.Suspended);
-        }
-
+        await SecureWritesAsync(mayRecover);
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }

@@ -1,5 +1,4 @@
 using Colo.Blocks;
-using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -21,7 +20,7 @@ public sealed partial class PrimaryReplica
     /// The local disk has failed a flush, and the secondary is in sync. No repair helps until the disk is reopened. So the guest reads
     /// everything from the secondary, which stays InSync for the failover.
     /// </summary>
-    private bool OnlySecondaryIsComplete => options.HasFailedFlush() && records.Current is { SecondaryState: SecondaryState.InSync };
+    private bool OnlySecondaryIsComplete => HasFailedFlush && IsRecordedInSync;
 
     /// <summary>
     /// The local disk failed a write, so only the secondary holds this range. It is read from there until it has been written back here.

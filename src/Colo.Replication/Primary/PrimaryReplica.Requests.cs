@@ -43,6 +43,7 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
+        NoteGuestWrite();
         if (!gate.TryEnter())
         {
             return WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
@@ -86,6 +87,7 @@ public sealed partial class PrimaryReplica
             flags &= ~RequestFlags.FastOnly;
         }
 
+        NoteGuestWrite();
         return ZeroAsync(guest, range, flags);
     }
 
@@ -100,7 +102,7 @@ public sealed partial class PrimaryReplica
         return ZeroAsync(guest, range, (flags & RequestFlags.ForceUnitAccess) | RequestFlags.MayUnmap);
     }
 
-    internal ValueTask<BlockStatus> FlushAsync(GuestConnection guest)
+    private ValueTask<BlockStatus> FlushDisksAsync(GuestConnection guest)
     {
         if (!gate.TryEnter())
         {

@@ -156,7 +156,7 @@ public sealed partial class PrimaryReplica
             // After a recopy the secondary has the only good copy, so it stays attached and InSync.
             if (secondary.Mode != AttachMode.Recopy)
             {
-                Degrade("the primary disk cannot be flushed", flushed, [ServeState.Replicating]);
+                Degrade("the primary disk cannot be flushed", flushed, ServeState.Replicating);
             }
 
             return false;
@@ -167,7 +167,13 @@ public sealed partial class PrimaryReplica
             outOfSync.InDoubt = null;
 
             // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
-            return outOfSync.LocalFailed is { CountSet: > 0 } || await EndMapAsync(secondary);
+            if (outOfSync.LocalFailed is { CountSet: > 0 })
+            {
+                return true;
+            }
+
+            Recovered();
+            return await EndMapAsync(secondary);
         }
 
         await calls.WaitAsync(secondary.Stopped);

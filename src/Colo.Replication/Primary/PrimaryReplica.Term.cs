@@ -71,7 +71,7 @@ public sealed partial class PrimaryReplica
 
         if (outcome == RecordOutcome.Recorded && !options.WaitForSecondary)
         {
-            outcome = await records.SetStaleAsync(() => true, token);
+            outcome = await RecordStaleAsync(mayRecover: false);
         }
 
         if (outcome == RecordOutcome.Superseded)
@@ -123,14 +123,17 @@ public sealed partial class PrimaryReplica
                     break;
                 }
 
-                if (await records.PollAsync(token) == RecordOutcome.Superseded)
-                {
-                    Fence($"the record names {records.Primary}");
-                    return;
-                }
-
+                await PollRecordAsync();
                 wait = every;
             }
+        }
+    }
+
+    private async Task PollRecordAsync()
+    {
+        if (await records.PollAsync(tasks.Closing) == RecordOutcome.Superseded)
+        {
+            Fence($"the record names {records.Primary}");
         }
     }
 

@@ -59,6 +59,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         defaultConnection = new GuestConnection(this, serve);
         quorum = new Quorum(local, this, time);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
+        (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
         resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
@@ -208,7 +209,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         DiscardAsync(defaultConnection, range, flags);
 
-    public ValueTask<BlockStatus> FlushAsync() => FlushAsync(defaultConnection);
+    public ValueTask<BlockStatus> FlushAsync() => FlushDisksAsync(defaultConnection);
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         GetExtentsAsync(defaultConnection, range, extents, maxExtents);

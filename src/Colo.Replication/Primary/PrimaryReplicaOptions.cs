@@ -1,3 +1,5 @@
+using Colo.Blocks;
+
 namespace Colo.Replication;
 
 /// <summary>Fixed for the life of a <see cref="PrimaryReplica"/>.</summary>
@@ -23,8 +25,17 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The user has accepted this copy, so it serves although it never had the generation that the record names.</summary>
     public bool AcceptsOlderCopy { get; init; }
 
-    /// <summary>True once any flush of the local disk has failed. The disk may then return older content without an error.</summary>
-    public Func<bool> HasFailedFlush { get; init; } = () => false;
+    /// <summary>The file under the replica's device. After a failed flush it may return older content without an error.</summary>
+    public ILocalDisk? Disk { get; init; }
+
+    /// <summary>The disk failed a flush before it was reopened. The guest's next flush fails, unless the secondary has the writes.</summary>
+    public bool HasUnreportedLoss { get; init; }
+
+    /// <summary>Called when that loss was reported or repaired.</summary>
+    public Func<Task> ForgetLossAsync { get; init; } = () => Task.CompletedTask;
+
+    /// <summary>False after a requested reopen, until it has recovered the writes. So a failing secondary cannot cause a loop.</summary>
+    public bool MayReopen { get; init; }
 
     /// <summary>The primary degrades if a forward takes longer. The timeout never decides who may write.</summary>
     public TimeSpan PeerTimeout { get; init; } = TimeSpan.FromSeconds(10);

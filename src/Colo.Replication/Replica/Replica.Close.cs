@@ -80,6 +80,7 @@ public sealed partial class Replica
         }
 
         lostWrites |= LostFlush is not null;
+        hasUnreportedLoss = closed?.Replica.HasUnreportedLoss ?? hasUnreportedLoss;
         bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
         (primary, secondary) = (null, null);
         await CloseLineageAsync();

@@ -57,7 +57,12 @@ public sealed partial class Replica
             RecoveryPoint = requested == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested,
         };
         VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
-        if ((OlderCopyRefusal(record!) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+
+        // The node may have lost power since it was checked.
+        string? loss = MayMissWrites && before.ForcedTerm != term && record!.SecondaryState == SecondaryState.InSync
+            ? PrimaryReplica.MissesWrites
+            : null;
+        if ((loss ?? OlderCopyRefusal(record!) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
         {
             // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
             // still be resynced.
@@ -71,7 +76,7 @@ public sealed partial class Replica
         {
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
             secondary = null;
-            primary = await OpenPrimaryAsync(storage, lineage!, mayHaveInFlight: true, waitForSecondary);
+            primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary));
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {
@@ -139,12 +144,12 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>Called on any thread when another node has become the primary.</summary>
-    private void OnReplaced(PrimaryRole which) => background = Task.Run(() => SerialAsync(async () =>
+    /// <summary>Called on any thread when another node has become the primary, or this one must be reopened.</summary>
+    private void OnPrimaryEnded(PrimaryRole which) => background = Task.Run(() => SerialAsync(async () =>
     {
         if (ReferenceEquals(primary, which))
         {
-            await RetireAsync();
+            await (which.IsFenced ? RetireAsync() : ReopenAsync());
         }
     }));
 

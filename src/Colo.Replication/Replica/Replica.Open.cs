@@ -6,12 +6,13 @@ namespace Colo.Replication;
 public sealed partial class Replica
 {
     /// <summary>Checks the files and opens the replica in its stored role.</summary>
-    private async Task OpenAsync(string how, bool takesOver = false)
+    private async Task OpenAsync(string how, bool takesOver = false, bool isRetry = false)
     {
         replaced = null;
         await CreateDiskIfNewAsync();
         await files.RequireSameDiskAsync(metadata, log);
         StoredReplica before = metadata.Current;
+        bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);
         bool lostCache = !before.Clean && before.BootId != boot;
         if (lostCache)
@@ -24,9 +25,10 @@ public sealed partial class Replica
         {
             Clean = false,
             BootId = boot,
+            HasUnreportedLoss = isLossUnreported && s.Spec.Role == Role.Primary,
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
         });
-        lostWrites = false;
+        (lostWrites, hasUnreportedLoss) = (false, null);
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
         if (before.IsMixture)
@@ -51,7 +53,8 @@ public sealed partial class Replica
                 await environment.PromotedAsync(before.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite }, storage.Device);
             }
 
-            primary = await OpenPrimaryAsync(storage, opened, mayHaveInFlight: !before.Clean, waitForSecondary: !before.Promoting);
+            primary = await OpenPrimaryAsync(
+                storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry));
         }
 
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
@@ -72,6 +75,20 @@ public sealed partial class Replica
         {
             SetFault(e.Message);
             throw FaultMapping.ToFault(e);
+        }
+    }
+
+    /// <summary>Reopens a primary that has lost writes and then its secondary. It reconnects as after a crash.</summary>
+    private async Task ReopenAsync()
+    {
+        try
+        {
+            await CloseLockedAsync("it may lack writes that the secondary has", TimeSpan.Zero);
+            await OpenAsync("to recover writes from the secondary", isRetry: true);
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            SetFault(e.Message);
         }
     }
 
@@ -125,12 +142,11 @@ public sealed partial class Replica
         }
     }
 
-    private async Task<PrimaryRole> OpenPrimaryAsync(
-        PrimaryStorage storage, ReplicaLineage from, bool mayHaveInFlight, bool waitForSecondary)
+    private async Task<PrimaryRole> OpenPrimaryAsync(PrimaryStorage storage, ReplicaLineage from, PrimaryStart start)
     {
         try
         {
-            return await PrimaryRole.OpenAsync(environment, metadata, files, storage, from, mayHaveInFlight, waitForSecondary, OnReplaced);
+            return await PrimaryRole.OpenAsync(environment, metadata, files, storage, from, start, OnPrimaryEnded);
         }
         catch
         {

@@ -41,6 +41,9 @@ public sealed partial class Replica
     /// <summary>A flush failed before the close. The next open starts a new life, so that the primary copies the unflushed data.</summary>
     private bool lostWrites;
 
+    /// <summary><see cref="PrimaryReplica.HasUnreportedLoss"/> at the close. Null if another process closed the replica.</summary>
+    private bool? hasUnreportedLoss;
+
     public Replica(IReplicaEnvironment environment, string uid, string pool)
     {
         (this.environment, this.uid, this.pool) = (environment, uid, pool);

@@ -54,6 +54,9 @@ public sealed record StoredReplica
     /// <summary>At its close, this copy may have lacked acknowledged writes. Meaningless while it is open.</summary>
     public bool MayMissWrites { get; init; }
 
+    /// <inheritdoc cref="PrimaryReplicaOptions.HasUnreportedLoss"/>
+    public bool HasUnreportedLoss { get; init; }
+
     /// <summary>Distinguishes a disk that was lost from one that has not been created yet.</summary>
     public bool DiskCreated { get; init; }
 

@@ -16,6 +16,7 @@ public sealed partial class SecondaryReplica
     private static readonly TimeSpan FirstCommitPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestCommitPause = TimeSpan.FromSeconds(30);
 
+    private readonly Func<Task> storeCommitted;
     private FailoverCommit? failoverCommit;
 
     /// <summary>The guest's disk after Stop(failover). Earlier requests fail with Shutdown. Disposing it does nothing.</summary>
@@ -131,6 +132,11 @@ public sealed partial class SecondaryReplica
             }
 
             await Task.Delay(pause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (closing.IsCancellationRequested)
+            {
+                break;
+            }
+
             commit.Retry();
             Enter(ReplicationTransitions.Next(State, ReplicationEvent.CommitRepeated));
         }
@@ -145,7 +151,7 @@ public sealed partial class SecondaryReplica
         try
         {
             await gate.DrainAsync();
-            if (copied && await commit.TryRecordAsync(rotation, Epoch))
+            if (copied && await commit.TryRecordAsync(rotation, Epoch) && await StoreCommittedAsync())
             {
                 Promote(ReplicationTransitions.Next(State, ReplicationEvent.CommitDone));
                 commit.End(BlockStatus.Ok);
@@ -161,6 +167,26 @@ public sealed partial class SecondaryReplica
             gate.Release();
             calls.Release();
         }
+    }
+
+    /// <summary>Retries while the guest waits, because the epoch record may be in memory only. False if the replica is closed first.</summary>
+    private async Task<bool> StoreCommittedAsync()
+    {
+        do
+        {
+            try
+            {
+                await storeCommitted();
+                return true;
+            }
+            catch (IOException e)
+            {
+                errors.Report(ReplicationError.FailoverCommit, BlockStatus.IoError, $"storing the end of the commit: {e.Message}");
+                await Task.Delay(FirstCommitPause, time, closing.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+        while (!closing.IsCancellationRequested);
+        return false;
     }
 
     private static TimeSpan Longer(TimeSpan pause) => pause + pause < LongestCommitPause ? pause + pause : LongestCommitPause;

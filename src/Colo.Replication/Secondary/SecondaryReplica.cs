@@ -46,6 +46,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         errors = new ErrorLatch(time, observer);
         this.lineage = lineage;
         policy = options.Buffer;
+        storeCommitted = options.StoreCommittedAsync;
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);
         view = new ActiveDisk(disk, errors);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors);

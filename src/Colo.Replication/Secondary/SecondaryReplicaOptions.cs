@@ -9,6 +9,9 @@ public sealed record SecondaryReplicaOptions
 
     /// <summary>See <see cref="SecondaryReplica.KeepsCheckpoint"/>.</summary>
     public bool KeepsCheckpoint { get; init; } = true;
+
+    /// <summary>Stores durably that the commit of a failover is complete. No flush is acknowledged before that.</summary>
+    public Func<Task> StoreCommittedAsync { get; init; } = () => Task.CompletedTask;
 }
 
 /// <summary>The size limit of the hidden and active disk together, and what happens when it is reached.</summary>

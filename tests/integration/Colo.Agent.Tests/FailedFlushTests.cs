@@ -109,16 +109,69 @@ public class FailedFlushTests
     }
 
     [Fact]
-    public async Task A_secondary_whose_disk_file_was_deleted_is_not_promoted_and_becomes_stale()
+    public async Task A_primary_whose_flush_failed_gets_its_writes_back_from_a_restarted_secondary_without_a_control_plane()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "0", "--peer-timeout", "1m");
+        string uid = await pair.CreateAsync("back");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await LoseWriteAsync(pair, uid);
+
+        await pair.B.KillAsync();
+        await pair.B.StartAsync();
+        await Eventually.TrueAsync(
+            async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Running, Connected: true }, "a has joined b again");
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        (await Guest.IoAsync(pair.A.GuestUri(uid), "flush")).ExitCode.ShouldBe(0, "nothing is lost");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_write_that_a_degraded_primary_lost_fails_one_flush_of_the_guest_after_the_disk_is_reopened(bool agentDies)
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("reported");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await LoseWriteAsync(pair, uid);
+
+        if (agentDies)
+        {
+            await pair.A.KillAsync();
+            await pair.A.StartAsync();
+        }
+
+        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary));
+
+        (await Guest.IoAsync(pair.A.GuestUri(uid), "write 1M 4k", "flush")).ExitCode.ShouldBe(1);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x12, "0", "4k");
+    }
+
+    [Theory]
+    [InlineData("rm")]
+    [InlineData("truncate --size=1M")]
+    public async Task A_secondary_whose_disk_file_was_destroyed_is_not_promoted_and_becomes_stale(string command)
     {
         await using AgentPair pair = await StartAsync();
         string uid = await pair.CreateAsync("deleted");
-        File.Delete(pair.B.DiskPath(uid));
+        (await Tool.BashAsync($"{command} '{pair.B.DiskPath(uid)}'")).EnsureSuccess();
 
         CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
         await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate));
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
+    /// <summary>The disk of a loses its first block. The error goes to a FUA write elsewhere, so no flush of a guest has seen it.</summary>
+    private static async Task LoseWriteAsync(AgentPair pair, string uid)
+    {
+        Func<Task> heal = await pair.DiskOfA!.FailFileFlushesAsync();
+        await Tool.RunAsync(
+            "/usr/bin/python3", "-m", "nbd", "-u", pair.A.GuestUri(uid), "-c", "h.pwrite(bytes(512), 65536, nbd.CMD_FLAG_FUA)");
+        await heal();
+        (await pair.A.StatusAsync(uid)).Fault.ShouldContain("disk.raw: a flush failed");
+        (await Tool.RunAsync("dd", "if=/dev/zero", $"of={pair.A.DiskPath(uid)}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
     }
 
     private static async Task StartAndAttachAsync(AgentPair pair, string uid, bool wait)

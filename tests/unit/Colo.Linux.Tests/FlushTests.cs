@@ -43,6 +43,27 @@ public sealed class FlushTests
         syncs.ShouldBe(2, "the two that came late share one");
     }
 
+    [Fact]
+    public async Task A_fua_write_fails_if_a_concurrent_flush_received_the_error()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        await using RawFile file = RawFile.Create(directory.File("disk"), 4096);
+        BlockStatus written = BlockStatus.Ok;
+        Thread? writer = null;
+        Durability durability = new(file.Descriptor, () =>
+        {
+            writer!.Start();
+            SpinWait.SpinUntil(() => (writer.ThreadState & (ThreadState.WaitSleepJoin | ThreadState.Stopped)) != 0);
+            return BlockStatus.IoError;
+        });
+        writer = new(() => written = durability.WriteThrough(0, new byte[512]));
+
+        durability.Sync().ShouldBe(BlockStatus.IoError);
+
+        writer.Join();
+        written.ShouldBe(BlockStatus.IoError);
+    }
+
     [Theory]
     [InlineData(RequestFlags.None)]
     [InlineData(RequestFlags.ForceUnitAccess)]

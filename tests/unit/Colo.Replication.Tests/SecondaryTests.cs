@@ -406,6 +406,23 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task A_flush_after_a_failover_waits_until_the_end_of_the_commit_is_stored()
+    {
+        await using Pair pair = await Pair.RunningAsync();
+        int attempts = 0;
+        pair.StoreCommittedAsync = () => throw new IOException($"attempt {++attempts}");
+        await pair.Secondary.StopAsync(new(2), failover: true, RecoveryPoint.LastCheckpoint);
+
+        Task<BlockStatus> flush = pair.Secondary.PromotedDisk.FlushAsync().AsTask();
+        await pair.PassTimeUntil(() => attempts > 1, "the store is retried");
+        flush.IsCompleted.ShouldBeFalse();
+
+        pair.StoreCommittedAsync = () => Task.CompletedTask;
+        await pair.PassTimeUntil(() => flush.IsCompleted, "the flush is answered");
+        (await flush).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
     public async Task Closing_waits_for_a_running_checkpoint_which_would_remove_the_buffers_of_the_next_opening()
     {
         Pair pair = await RunningAsync(fill: 0x01);

@@ -32,7 +32,7 @@ public sealed class UnflushedPrimaryTests
     }
 
     [Fact]
-    public async Task Blocks_that_were_unflushed_when_the_secondary_left_are_equal_after_a_power_loss()
+    public async Task Writes_that_were_unflushed_when_the_secondary_left_survive_a_power_loss()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
@@ -42,6 +42,7 @@ public sealed class UnflushedPrimaryTests
         await CutPowerAndResyncAsync(pair);
 
         pair.ShouldBeEqual();
+        pair.A.Disk.Content[..(1 << 20)].IndexOfAnyExcept((byte)0x41).ShouldBe(-1);
     }
 
     private static async Task LoseSecondaryAsync(LineagePair pair)

@@ -78,6 +78,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     private string SlowMapFlush => Path.Combine(Buffer(BufferMedium.Memory), "map-" + SlowFlushFileName);
 
+    public bool HasFailedFlush => new SlowFlushNote(SlowFlush).HasFailed;
+
     public string CacheLife(StoredReplica last)
     {
         bool wasMarked = CacheMark.Renew(Disk);

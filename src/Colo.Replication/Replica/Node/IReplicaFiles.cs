@@ -18,6 +18,9 @@ public interface IReplicaFiles
 
     bool HasDisk { get; }
 
+    /// <summary>A flush has failed since the disk was last opened, also in a former process.</summary>
+    bool HasFailedFlush { get; }
+
     IReplicaStateFile OpenState();
 
     /// <summary>Creates the directory of a new replica.</summary>

@@ -48,14 +48,13 @@ public sealed class PrimaryRole
 
     public ReplicaError? Error => ProtoMapping.ToProto(replica.FirstError);
 
-    public BlockStatus FlushFailure => storage.FlushFailure;
+    public BlockStatus FlushFailure => storage.File.FlushFailure;
 
-    public ValueTask<BlockStatus> FlushDiskAsync() => storage.FlushDiskAsync();
+    public ValueTask<BlockStatus> FlushDiskAsync() => storage.File.FlushAsync();
 
     /// <summary>Why the secondary is not attached; empty if nothing is known.</summary>
     public string AttachFailure => link.Failure;
 
-    /// <summary>For the simulator's checks.</summary>
     internal PrimaryReplica Replica => replica;
 
     public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, link.Latencies, observer.Pauses)
@@ -69,18 +68,16 @@ public sealed class PrimaryRole
     /// <param name="files">The replica's files.</param>
     /// <param name="storage">Ownership passes to the result. If this method throws, the caller must dispose it.</param>
     /// <param name="lineage">The caller keeps ownership.</param>
-    /// <param name="mayHaveInFlight">True after a crash: the last writes may have reached one copy only.</param>
-    /// <param name="waitForSecondary">See <see cref="PrimaryReplicaOptions.WaitForSecondary"/>.</param>
-    /// <param name="wasReplaced">Called on any thread when another node is primary and the guests are disconnected.</param>
+    /// <param name="start">What happened before.</param>
+    /// <param name="ended">Called on any thread when the guests are disconnected and this role must be closed.</param>
     public static async Task<PrimaryRole> OpenAsync(
         IReplicaEnvironment environment,
         ReplicaMetadata metadata,
         IReplicaFiles files,
         PrimaryStorage storage,
         ReplicaLineage lineage,
-        bool mayHaveInFlight,
-        bool waitForSecondary,
-        Action<PrimaryRole> wasReplaced)
+        PrimaryStart start,
+        Action<PrimaryRole> ended)
     {
         ReplicaSpec spec = metadata.Current.Spec;
         ReplicaObserver observer = new(environment.Logs.CreateLogger<PrimaryReplica>(), spec.Uid, spec.Term);
@@ -95,9 +92,12 @@ public sealed class PrimaryRole
                 PeerTimeout = limits.PeerTimeout,
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
-                WaitForSecondary = waitForSecondary,
+                WaitForSecondary = start.WaitForSecondary,
                 AcceptsOlderCopy = metadata.Current.IsVouchedFor,
-                HasFailedFlush = () => storage.FlushFailure != BlockStatus.Ok,
+                Disk = storage.File,
+                HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
+                ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
+                MayReopen = !start.IsRetry,
                 ArbiterRetryLast = limits.RetryInterval,
                 ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
@@ -116,8 +116,8 @@ public sealed class PrimaryRole
         try
         {
             IGuestExport guest = await environment.ServeAsync(spec, replica);
-            PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, mayHaveInFlight);
-            role.watching = Task.WhenAll(role.ReattachAsync(), role.EndWhenFencedAsync(wasReplaced));
+            PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
+            role.watching = Task.WhenAll(role.ReattachAsync(), role.WatchForEndAsync(ended));
             return role;
         }
         catch
@@ -355,12 +355,15 @@ public sealed class PrimaryRole
     /// Disconnects the guests of a replaced primary. New requests are rejected anyway, but one that hangs in the disk gets no reply. The
     /// disconnect makes the guest look for the new primary.
     /// </summary>
-    private async Task EndWhenFencedAsync(Action<PrimaryRole> wasReplaced)
+    private async Task WatchForEndAsync(Action<PrimaryRole> ended)
     {
-        await replica.Fenced.WaitAsync(closing.Token);
-        await Task.Delay(environment.Limits.PeerTimeout, environment.Time, closing.Token);
+        if (await Task.WhenAny(replica.Fenced, replica.ReopenRequested).WaitAsync(closing.Token) == replica.Fenced)
+        {
+            await Task.Delay(environment.Limits.PeerTimeout, environment.Time, closing.Token);
+        }
+
         guest.Disconnect();
-        wasReplaced(this);
+        ended(this);
     }
 
     /// <summary>
@@ -447,3 +450,8 @@ public sealed class PrimaryRole
         }
     }
 }
+
+/// <param name="MayHaveInFlight">True after a crash: the last writes may have reached one copy only.</param>
+/// <param name="WaitForSecondary">See <see cref="PrimaryReplicaOptions.WaitForSecondary"/>.</param>
+/// <param name="IsRetry">The primary itself asked to be reopened.</param>
+public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false);

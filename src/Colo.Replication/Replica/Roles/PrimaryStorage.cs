@@ -1,33 +1,26 @@
 using Colo.Blocks;
 using Colo.Contracts;
-using Colo.Linux;
 
 namespace Colo.Replication;
 
 /// <summary>The disk under a primary: the plain disk, or a promoted secondary that is still committing its buffers. Owns both.</summary>
 public sealed class PrimaryStorage : IAsyncDisposable
 {
-    private readonly ILocalDisk disk;
     private readonly SecondaryReplica? promoted;
-    private readonly Task committing;
     private readonly Func<ValueTask> disposeMore;
 
-    private PrimaryStorage(ILocalDisk disk, SecondaryReplica? promoted, Task committing, Func<ValueTask> disposeMore) =>
-        (this.disk, this.promoted, this.committing, this.disposeMore) = (disk, promoted, committing, disposeMore);
+    private PrimaryStorage(ILocalDisk file, SecondaryReplica? promoted, Func<ValueTask> disposeMore) =>
+        (File, this.promoted, this.disposeMore) = (file, promoted, disposeMore);
 
-    public BlockStatus FlushFailure => disk.FlushFailure;
+    /// <summary>Its flush does not wait for the commit of a promotion, as a flush of <see cref="Device"/> does.</summary>
+    public ILocalDisk File { get; }
 
-    /// <summary>Does not wait for the commit of a promotion, as a flush of <see cref="Device"/> does.</summary>
-    public ValueTask<BlockStatus> FlushDiskAsync() => disk.FlushAsync();
+    public IBlockDevice Device => promoted?.PromotedDisk ?? File;
 
-    public IBlockDevice Device => promoted?.PromotedDisk ?? disk;
+    public static PrimaryStorage Disk(ILocalDisk disk) => new(disk, null, () => ValueTask.CompletedTask);
 
-    public static PrimaryStorage Disk(ILocalDisk disk) => new(disk, null, Task.CompletedTask, () => ValueTask.CompletedTask);
-
-    /// <summary>Wraps a promoted secondary. The end of its commit is stored, so that a restart needs only the disk.</summary>
-    public static PrimaryStorage Promoted(
-        ILocalDisk disk, SecondaryReplica replica, ReplicaMetadata metadata, Func<ValueTask> disposeMore) =>
-        new(disk, replica, StoreCompletionAsync(replica, metadata), disposeMore);
+    public static PrimaryStorage Promoted(ILocalDisk disk, SecondaryReplica replica, Func<ValueTask> disposeMore) =>
+        new(disk, replica, disposeMore);
 
     /// <summary>The state to report while the failover is incomplete. Otherwise null.</summary>
     public ReplicaState? State => promoted?.State switch
@@ -49,20 +42,10 @@ public sealed class PrimaryStorage : IAsyncDisposable
         if (promoted is not null)
         {
             await promoted.DisposeAsync();
-            await committing;
         }
 
         await disposeMore();
-        await disk.FlushAsync();
-        await disk.DisposeAsync();
-    }
-
-    private static async Task StoreCompletionAsync(SecondaryReplica promoted, ReplicaMetadata metadata)
-    {
-        long term = metadata.Current.Spec.Term;
-        if (await promoted.CommitCompletion)
-        {
-            await metadata.UpdateAsync(known => known.Spec.Term == term ? known with { Promoting = false } : known);
-        }
+        await File.FlushAsync();
+        await File.DisposeAsync();
     }
 }

@@ -166,7 +166,12 @@ public sealed class SecondaryRole
         await StopServingAsync();
         await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
         await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
-        return PrimaryStorage.Promoted(disk, replica, metadata, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
+        if (replica.State == ReplicationState.Done)
+        {
+            await StorePromotedAsync(metadata);
+        }
+
+        return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
     }
 
     /// <summary>Continues a promotion that a restart interrupted. Fails if the disk may be inconsistent.</summary>
@@ -184,8 +189,8 @@ public sealed class SecondaryRole
             {
                 case EpochPhase.Done:
                 case EpochPhase.None or EpochPhase.Replicating when latest:
+                    await StorePromotedAsync(metadata);
                     epochs.Clear();
-                    await metadata.UpdateAsync(known => known with { Promoting = false });
                     await environment.PromotedAsync(spec, disk);
                     return PrimaryStorage.Disk(disk);
                 case EpochPhase.Filling:
@@ -256,8 +261,16 @@ public sealed class SecondaryRole
         }
 
         await environment.PromotedAsync(spec, replica.PromotedDisk);
-        return PrimaryStorage.Promoted(disk, replica, metadata, () => ValueTask.CompletedTask);
+        if (replica.State == ReplicationState.Done)
+        {
+            await StorePromotedAsync(metadata);
+        }
+
+        return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
     }
+
+    /// <summary>From here on a restart needs only the disk.</summary>
+    private static Task StorePromotedAsync(ReplicaMetadata metadata) => metadata.UpdateAsync(known => known with { Promoting = false });
 
     private static ValueTask<SecondaryReplica> OpenReplicaAsync(
         IReplicaEnvironment environment,
@@ -277,6 +290,7 @@ public sealed class SecondaryRole
                     spec.Buffer.OnFull,
                     fullTimeout: environment.Limits.PeerTimeout * 0.6),
                 KeepsCheckpoint = !spec.WithoutCheckpoints,
+                StoreCommittedAsync = () => StorePromotedAsync(metadata),
             },
             disk,
             files.Buffers(spec),

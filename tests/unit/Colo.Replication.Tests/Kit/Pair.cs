@@ -44,6 +44,8 @@ public sealed class Pair : IAsyncDisposable
 
     public SecondaryReplica Secondary { get; private set; } = null!;
 
+    public Func<Task> StoreCommittedAsync { get; set; } = () => Task.CompletedTask;
+
     public LoopLink Link { get; private set; } = null!;
 
     /// <summary>Creates both with zeroed disks and does not start them. The primary is degraded.</summary>
@@ -93,7 +95,11 @@ public sealed class Pair : IAsyncDisposable
 
     public async Task<SecondaryReplica> OpenSecondaryAsync(IEpochStore epochs, BufferPolicy? buffer = null, Term? term = null) =>
         await SecondaryReplica.OpenAsync(
-            new SecondaryReplicaOptions { Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint) },
+            new SecondaryReplicaOptions
+            {
+                Buffer = buffer ?? new BufferPolicy(1 << 30, BufferFullPolicy.Checkpoint),
+                StoreCommittedAsync = () => StoreCommittedAsync(),
+            },
             SecondaryDisk,
             epochs,
             SecondaryTerms,

@@ -1,0 +1,129 @@
+using System.Runtime.CompilerServices;
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Replication;
+
+/// <summary>
+/// The local disk can lose acknowledged writes until they are flushed. So the primary flushes before it gives up a secondary in sync. If
+/// writes may be lost already, the secondary gets time to take over. If no copy can restore them, a flush of the guest fails.
+/// </summary>
+public sealed partial class PrimaryReplica
+{
+    /// <summary>How often the record is read while a failover may replace this primary.</summary>
+    private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
+
+    private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool awaitsTakeover;
+    private volatile bool mayReopen;
+
+    /// <summary>See <see cref="PrimaryReplicaOptions.HasUnreportedLoss"/>.</summary>
+    private volatile bool hasEarlierLoss;
+
+    /// <summary>A flush of the guest has failed, and the guest has not written since.</summary>
+    private volatile bool guestKnowsOfLoss;
+
+    /// <summary>The disk has failed a flush, but the guest has not seen an error for its latest writes.</summary>
+    public bool HasUnreportedLoss => hasEarlierLoss || (HasFailedFlush && !guestKnowsOfLoss);
+
+    /// <summary>Completes if the owner must reopen the replica. Only then can it reconnect and copy lost writes back.</summary>
+    internal Task ReopenRequested => reopenRequested.Task;
+
+    private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
+
+    private bool MayMissWrites => lineage is { Record.MayMissWrites: true } || HasFailedFlush;
+
+    private bool IsRecordedInSync => records.Current is { SecondaryState: SecondaryState.InSync };
+
+    /// <summary>A guest's flush. Like Linux, it reports an earlier loss once.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    internal async ValueTask<BlockStatus> FlushAsync(GuestConnection guest)
+    {
+        BlockStatus status = await FlushDisksAsync(guest);
+        if (status == BlockStatus.Ok && hasEarlierLoss && Attached is not { Mode: AttachMode.Recopy or AttachMode.None })
+        {
+            status = BlockStatus.IoError;
+            errors.Report(ReplicationError.PrimaryDisk, status, "the disk failed a flush, and no other copy had the unflushed writes");
+        }
+
+        if (status is not (BlockStatus.Ok or BlockStatus.Shutdown) && !guest.HasEnded)
+        {
+            guestKnowsOfLoss = true;
+            ForgetEarlierLoss();
+        }
+
+        return status;
+    }
+
+    private void NoteGuestWrite()
+    {
+        // Skip a redundant store, so that the cache line stays shared between the writers.
+        if (guestKnowsOfLoss)
+        {
+            guestKnowsOfLoss = false;
+        }
+    }
+
+    /// <summary>This disk has every write of the secondary again.</summary>
+    private void Recovered()
+    {
+        mayReopen = true;
+        ForgetEarlierLoss();
+    }
+
+    private void ForgetEarlierLoss()
+    {
+        if (hasEarlierLoss)
+        {
+            hasEarlierLoss = false;
+            tasks.Own(options.ForgetLossAsync());
+        }
+    }
+
+    /// <summary>Returns when the secondary may be recorded as Stale, or this primary is fenced.</summary>
+    /// <param name="mayRecover">False if the secondary has had its time to take over, or has lost writes too.</param>
+    private async Task SecureWritesAsync(bool mayRecover)
+    {
+        if (!IsRecordedInSync)
+        {
+            return;
+        }
+
+        Task flush = quorum.LocalCalls.WaitAsync((options.Disk ?? local).FlushAsync()).AsTask();
+        while (await Task.WhenAny(flush, Task.Delay(TakeoverPollInterval, time, tasks.Closing)) != flush && !serve.IsOver)
+        {
+            await PollRecordAsync();
+        }
+
+        if (HasFailedFlush || mayRecover)
+        {
+            await WaitForTakeoverAsync(serve.State);
+        }
+
+        if (MayMissWrites && mayRecover && mayReopen && !serve.IsOver)
+        {
+            reopenRequested.TrySetResult();
+            await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);
+        }
+    }
+
+    /// <summary>If this disk may lack writes that the secondary has, gives the control plane time for a failover.</summary>
+    /// <param name="from">The wait ends in any other state.</param>
+    private async Task WaitForTakeoverAsync(ServeState from)
+    {
+        if (!MayMissWrites || !IsRecordedInSync || serve.State != from)
+        {
+            return;
+        }
+
+        awaitsTakeover = true;
+        long began = time.GetTimestamp();
+        while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < options.TakeoverTimeout)
+        {
+            await PollRecordAsync();
+            await Task.Delay(TakeoverPollInterval, time, tasks.Closing);
+        }
+
+        awaitsTakeover = false;
+    }
+}
