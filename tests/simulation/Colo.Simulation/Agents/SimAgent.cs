@@ -191,6 +191,7 @@ internal sealed class SimAgent
     {
         if (parts.Machine.State is not null)
         {
+            await parts.World.Promotions.CheckInterruptedAsync(parts.Machine, Process);
             await Volume.AdoptAsync();
             ForgetIfEmpty();
         }

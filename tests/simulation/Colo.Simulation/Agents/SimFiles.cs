@@ -23,6 +23,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public bool HasDisk => Machine.Medium is not null;
 
+    public bool HasFailedFlush => Machine.Medium is { HasFailedFlush: true };
+
     public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Mutant.WaitsForState);
 
     public void Create()

@@ -10,6 +10,10 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
     private readonly string name = role == Role.Primary ? "primary" : "secondary";
     private ReplicationState state = ReplicationState.None;
     private ServeState serve = ServeState.Confirming;
+    private bool isInSync;
+
+    /// <summary>The disk's write count when a secondary in sync was lost.</summary>
+    private long? writesAtLoss;
 
     public void ErrorReported(Rep.LatchedError error, bool latched)
     {
@@ -41,11 +45,21 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
         }
 
         parts.Machine.SuspendedAt = next == ServeState.Suspended ? parts.World.Engine.Elapsed : null;
+        if (next == ServeState.Degraded
+            && writesAtLoss is { } writes
+            && parts.Machine.Medium is { HasFailedFlush: false } disk
+            && disk.DirtySectors().Any(sector => !disk.IsWrittenSince(sector, writes)))
+        {
+            parts.World.Violated(new("8 a primary flushes before it gives up its secondary", $"{parts.Node} has unflushed writes"));
+        }
+
+        writesAtLoss = next == ServeState.Suspended && isInSync ? parts.Machine.Medium?.Writes : null;
     }
 
     public void RecordChanged(VolumeRecord record)
     {
         inner.RecordChanged(record);
+        isInSync = record.SecondaryState == SecondaryState.InSync;
         if (record.SecondaryState != SecondaryState.InSync && record.Primary == parts.Node && !parts.Process.IsDead
             && record.Term == parts.World.Promotions.Term)
         {

@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
+using Colo.Simulation.Engine;
 using Colo.Simulation.World;
 
 namespace Colo.Simulation.Checks;
@@ -10,6 +11,8 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
 {
     private const int PieceBytes = 64 << 10;
     private const int Tries = 40;
+
+    private ReplicaSpec? lastBegun;
 
     /// <summary>Term of the last promotion.</summary>
     public long Term { get; private set; } = 1;
@@ -30,8 +33,15 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         }
     }
 
+    /// <summary>An agent may complete its commit and die while this check still reads. The next agent then reports no promotion.</summary>
+    public Task CheckInterruptedAsync(Machine machine, SimProcess process) =>
+        machine is { State: { Promoting: false, Spec: var spec }, Medium: { } medium } && spec == lastBegun && spec.Term > Term
+            ? PromotedAsync(machine, spec, new SimDisk(process, medium.Copy(), new DiskFaults(), world.DiskDice(machine)))
+            : Task.CompletedTask;
+
     public async Task PromotedAsync(Machine machine, ReplicaSpec spec, IBlockDevice served)
     {
+        lastBegun = spec.RecoveryPoint == RecoveryPoint.LastCheckpoint ? spec : lastBegun;
         byte[] disk = new byte[served.LengthBytes];
         bool isRead = true;
         for (int at = 0; at < disk.Length && isRead; at += PieceBytes)

@@ -63,6 +63,10 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         await base.AnnounceAsync(announcement, token);
         parts.Machine.Attaches++;
         parts.World.Machine(PeerNode).Attaches++;
+        if (parts.Machine.AnnouncementDelay > TimeSpan.Zero)
+        {
+            await parts.Process.Time.DelayAsync(parts.Machine.AnnouncementDelay);
+        }
     }
 
     /// <summary>Nothing is announced to a secondary without a lineage.</summary>

@@ -60,6 +60,18 @@ internal enum FaultKind
     /// <summary>A writeback fails on the primary and the pages are evicted, so reads return the older content.</summary>
     WritebackFails,
 
+    /// <summary>The same on the secondary. The primary then restarts and recopies from it.</summary>
+    WritebackFailsOnSecondary,
+
+    /// <summary>The attach of a restarted primary takes longer than the primary waits for its secondary.</summary>
+    RejoinSlow,
+
+    /// <summary>A former primary with unacknowledged writes restarts in order, before the new primary has attached it.</summary>
+    FormerPrimaryRestarted,
+
+    /// <summary>A degraded primary cannot sync its dirty map when it shuts down.</summary>
+    MapFailsAtStop,
+
     /// <summary>The whole file system is rolled back to an offline snapshot.</summary>
     DiskRolledBack,
 

@@ -69,6 +69,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Verifies.Heal(machine);
         RestartAfterFailedFlush(machine);
         machine.Disk.Clear();
+        machine.AnnouncementDelay = TimeSpan.Zero;
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
@@ -279,6 +280,9 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return DelayUpdate(fault, world.Machine(updated.Primary));
             case FaultKind.WritebackFails when world.Arbiter.Record is { } written:
                 return FailWriteback(fault, world.Machine(written.Primary));
+            case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
+                when world.Arbiter.Record is { } restarted:
+                return BeginRestart(fault, world.Machine(restarted.Primary));
             case FaultKind.ReadsFail:
                 disk.ReadFails = fault.Chance;
                 return () => disk.ReadFails = 0;

@@ -18,7 +18,8 @@ internal static class Schedule
     [
         FaultKind.VerifyAsked, FaultKind.SecondaryRots, FaultKind.GuestKilledWhileCutOff, FaultKind.PoolReturnsOverNewCopy,
         FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
-        FaultKind.WritebackFails,
+        FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
+        FaultKind.MapFailsAtStop,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -83,6 +84,10 @@ internal static class Schedule
         Add("late deletes", nodes.Count > 2 ? 0.3 : 0, FaultKind.DeleteArrivesLate, length * 0.3, (4, 8));
         Add("late updates", 0.25, FaultKind.UpdateArrivesLate, length * 0.8, (2, 10));
         Add("failed writebacks", 0.2, FaultKind.WritebackFails, length * 0.6, (1, 8));
+        Add("failed writebacks on the secondary", 0.15, FaultKind.WritebackFailsOnSecondary, length * 0.6, (1, 8));
+        Add("slow rejoins", 0.15, FaultKind.RejoinSlow, length * 0.6, (2, 12));
+        Add("former primaries", 0.15, FaultKind.FormerPrimaryRestarted, length * 0.6, (0, 0));
+        Add("failed maps", 0.15, FaultKind.MapFailsAtStop, length * 0.6, (0, 0));
         return faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

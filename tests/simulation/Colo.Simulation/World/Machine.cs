@@ -51,6 +51,9 @@ internal sealed class Machine(string node)
     /// <summary>When the primary became Suspended. Null in any other state.</summary>
     public TimeSpan? SuspendedAt { get; set; }
 
+    /// <summary>Delays the answer to an announcement of this primary.</summary>
+    public TimeSpan AnnouncementDelay { get; set; }
+
     public SimAgent? Agent { get; set; }
 
     public SimProcess? Process => Agent?.Process;

@@ -18,6 +18,8 @@ internal sealed class DiskFaults
 
     public bool Hangs { get; set; }
 
+    public bool MapSyncFails { get; set; }
+
     /// <summary>The pool's probe and the state files still respond while the disk hangs.</summary>
     public bool ProbeResponds { get; set; }
 
@@ -39,7 +41,7 @@ internal sealed class DiskFaults
     public void Clear()
     {
         (ReadFails, WriteFails, FlushFails, IsFull, Slowness, Hangs) = (0, 0, 0, 0, TimeSpan.Zero, false);
-        (HasFailedFlush, ProbeResponds) = (false, false);
+        (HasFailedFlush, ProbeResponds, MapSyncFails) = (false, false, false);
     }
 }
 

@@ -55,6 +55,11 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
         (long Number, byte[] Map) begun = files.BeginSync();
         await parts.Process.Time.DelayAsync(TimeSpan.FromMicroseconds(100 + dice.Below(600)) + parts.Machine.Disk.Slowness);
         ThrowIfFailing();
+        if (parts.Machine.Disk.MapSyncFails)
+        {
+            throw new IOException("the map cannot be synced");
+        }
+
         files.EndSync(begun);
     }
 

@@ -1,0 +1,104 @@
+using Colo.Simulation.Agents;
+using Colo.Simulation.Guests;
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Faults;
+
+/// <summary>Restarts of an agent that coincide with a second fault. Independent faults would meet like this too rarely.</summary>
+internal sealed partial class Injector
+{
+    /// <summary>Long enough for a failover, or for a guest to write.</summary>
+    private static readonly TimeSpan StepTime = TimeSpan.FromSeconds(6);
+
+    private Action? BeginRestart(Fault fault, Machine primary)
+    {
+        Machine secondary = world.PeerOf(primary);
+        if (!IsProtected(primary) || !secondary.IsRunning)
+        {
+            return null;
+        }
+
+        Guest guest = world.Guests.Single(g => g.Node == primary.Node);
+        return fault.Kind switch
+        {
+            FaultKind.RejoinSlow => RejoinSlowly(fault, primary),
+            FaultKind.FormerPrimaryRestarted => RestartFormerPrimary(primary, secondary, guest),
+            FaultKind.WritebackFailsOnSecondary => RecopyFromFailedDisk(primary, secondary, guest),
+            _ => FailMapAtStop(primary, secondary, guest),
+        };
+    }
+
+    private Action RejoinSlowly(Fault fault, Machine primary)
+    {
+        primary.AnnouncementDelay = fault.Lasts;
+        power.Kill(primary);
+        power.StartAgent(primary);
+        return () => primary.AnnouncementDelay = TimeSpan.Zero;
+    }
+
+    private Action RestartFormerPrimary(Machine primary, Machine secondary, Guest guest)
+    {
+        Action heal = Cut((primary.Node, secondary.Node), (secondary.Node, primary.Node));
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(200), () => power.Kill(primary));
+        Later(StepTime, () => power.StartAgent(primary));
+        Later(StepTime * 2, () => Stop(primary, heal));
+        return Nothing;
+    }
+
+    private Action RecopyFromFailedDisk(Machine primary, Machine secondary, Guest guest)
+    {
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            if (IsProtected(primary))
+            {
+                secondary.OpenDisk!.FailWriteback(() => IsInSync(secondary));
+                power.Kill(primary);
+                power.StartAgent(primary);
+            }
+        });
+        return () => RestartAfterFailedFlush(secondary);
+    }
+
+    private Action FailMapAtStop(Machine primary, Machine secondary, Guest guest)
+    {
+        power.Kill(secondary);
+        Later(StepTime, () =>
+        {
+            guest.WriteBurst();
+            primary.Disk.MapSyncFails = true;
+            Stop(primary, () =>
+            {
+                primary.Disk.MapSyncFails = false;
+                primary.Remount(dice);
+                power.StartAgent(secondary);
+            });
+        });
+        return Nothing;
+    }
+
+    /// <summary>Shuts the agent down in order, and starts it again after <paramref name="whileDown"/>.</summary>
+    private void Stop(Machine machine, Action whileDown)
+    {
+        if (machine is { IsRunning: true, Process.IsPaused: false, Agent: SimAgent agent })
+        {
+            world.Own(agent.Process, agent.ShutDownAsync());
+        }
+
+        Later(TimeSpan.FromSeconds(1), () =>
+        {
+            power.Kill(machine);
+            whileDown();
+            power.StartAgent(machine);
+        });
+    }
+
+    private void Later(TimeSpan delay, Action what) => world.Engine.After(delay, () =>
+    {
+        if (!isOver)
+        {
+            what();
+        }
+    });
+}
