@@ -3,10 +3,7 @@
 #   docker build --target operator -t REPOSITORY-operator:TAG .
 #   docker build --target agent    -t REPOSITORY-agent:TAG .
 #
-# A tag can be moved to another image. For a release, name the images by digest:
-#
-#   docker buildx imagetools inspect mcr.microsoft.com/dotnet/sdk:10.0 --format '{{.Manifest.Digest}}'
-#   docker build --build-arg SDK_IMAGE=mcr.microsoft.com/dotnet/sdk@sha256:... --build-arg RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet@sha256:... ...
+# A tag can be moved to another image. For a release, run `make images`, which resolves the base images to digests.
 #
 # Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say):
 #

@@ -11,6 +11,7 @@
 #   SCENARIO='*drained*'      e2e: only these scenarios
 #   BENCH='--full'            bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
+#   REPOSITORY=... TAG=0.1.0  images
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -34,7 +35,7 @@ export CONFIGURATION TESTS FILTER JOBS SCENARIO
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos scale manifests crds e2e clean
+.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -87,6 +88,9 @@ scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 powercut: deps build ## Replay power cuts of two agents and check the disks
 	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net10.0/Colo.PowerCut.Tests -noColor -noLogo \
 		-showLiveOutput -class '*PowerCutTests'
+
+images: ## Build the release images from base images pinned by digest
+	@eng/images.sh
 
 manifests: ## Generate config/ and the chart's copy of the CRD
 	@eng/manifests.sh

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Builds REPOSITORY-operator:TAG and REPOSITORY-agent:TAG from base images that are pinned by digest.
+# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE and RUNTIME_IMAGE to use them again.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+: "${REPOSITORY:?for example registry.example/colo}" "${TAG:?for example 0.1.0}"
+
+pinned() {
+  local image=${!1:-$(sed -n "s/^ARG $1=//p" Dockerfile)}
+  [[ $image == *@* ]] || image+=@$(docker buildx imagetools inspect "$image" --format '{{json .Manifest.Digest}}' | tr -d '"')
+  [[ $image =~ @sha256:[0-9a-f]{64}$ ]] || { echo "cannot resolve the digest of ${image%%@*}" >&2; return 1; }
+  echo "$image"
+}
+
+sdk=$(pinned SDK_IMAGE)
+runtime=$(pinned RUNTIME_IMAGE)
+for part in operator agent; do
+  docker build --target "$part" -t "$REPOSITORY-$part:$TAG" --build-arg "SDK_IMAGE=$sdk" --build-arg "RUNTIME_IMAGE=$runtime" \
+    --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=$runtime" .
+done
+echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime"
