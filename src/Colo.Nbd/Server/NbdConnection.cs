@@ -86,7 +86,7 @@ internal sealed class NbdConnection
         catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
         {
             // The process has reached its thread limit.
-            NbdServerLog.ConnectionFault(logger, Id, Peer, e);
+            log.ConnectionFault(Id, Peer, e);
             leaveHandshake();
             End();
         }
@@ -174,7 +174,7 @@ internal sealed class NbdConnection
         }
         catch (Exception e)
         {
-            NbdServerLog.ConnectionFault(logger, Id, Peer, e);
+            log.ConnectionFault(Id, Peer, e);
         }
         finally
         {

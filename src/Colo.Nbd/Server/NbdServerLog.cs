@@ -47,9 +47,18 @@ internal static partial class NbdServerLog
 /// <summary>Rate-limits the log lines that a client can cause by connecting.</summary>
 internal sealed class ConnectionLog(ILogger logger, NbdServerOptions options, TimeProvider time)
 {
-    // Two limits, so that a flood of one kind does not hide the other kind.
+    // Separate limits, so that a flood of one kind does not hide another kind.
     private readonly PeerLogLimit rejected = new(time);
     private readonly PeerLogLimit accepted = new(time);
+    private readonly PeerLogLimit faults = new(time);
+
+    public void ConnectionFault(long id, NbdPeer peer, Exception exception)
+    {
+        if (faults.MayLog(peer.Address, out _))
+        {
+            NbdServerLog.ConnectionFault(logger, id, peer, exception);
+        }
+    }
 
     public void HandshakeReplaced(NbdPeer peer)
     {

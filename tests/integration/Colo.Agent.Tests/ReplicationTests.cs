@@ -142,6 +142,22 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
+    public async Task A_primary_cannot_flood_the_log_with_invalid_announcements()
+    {
+        string uid = await Pair.CreateAsync("flood");
+        await FailOverAsync(uid, RecoveryPoint.LatestWrite);
+        await A.Client.PrepareAsync(Request(uid, 2, Role.Secondary));
+        await A.Client.StartAsync(new StartRequest { Volume = Ref(uid, 2) });
+
+        await Tool.RunAsync(
+            "qemu-io", ["-f", "raw", .. Enumerable.Repeat("-cwrite 0 4k", 100), $"nbd://{A.ReplicationAddress}/{uid}@2/lineage"]);
+
+        await A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 2) });
+        await A.LoggedAsync($"volume {uid} term 2: closed");
+        A.Log.Split('\n').Count(line => line.Contains($"{uid} term 2: rejected the lineage", StringComparison.Ordinal)).ShouldBe(10);
+    }
+
+    [Fact]
     public async Task A_replication_connection_with_a_lower_term_is_refused_with_the_reason()
     {
         string uid = await Pair.CreateAsync("connection");

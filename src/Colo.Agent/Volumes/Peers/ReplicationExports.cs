@@ -45,7 +45,7 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
     /// <summary>Publishes a secondary. The simulator passes a function that wraps the device to which the primary writes.</summary>
     public SecondaryExports Publish(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
     {
-        SecondaryExports exports = SecondaryExports.Of(secondary, expose);
+        SecondaryExports exports = SecondaryExports.Of(secondary with { AnnouncementRefused = LogRefusal }, expose);
         ReplicaSpec spec = secondary.State.Spec;
         Serve(
             spec.Uid,
@@ -54,6 +54,14 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
             secondary.RefusalAsync,
             (peer, token) => secondary.RefusalOfAgentAsync(new PeerAgent(peers, peer), token));
         return exports;
+
+        void LogRefusal(string reason)
+        {
+            if (limit.MayLog(secondary.State.Spec.Uid, out _))
+            {
+                secondary.AnnouncementRefused(Printable.Of(reason, VolumeStatus.MaxTextLength));
+            }
+        }
     }
 
     ISecondaryExports IReplicationExports.Publish(SecondaryOffer secondary) => Publish(secondary, expose: null);
