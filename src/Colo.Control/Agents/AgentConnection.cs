@@ -63,6 +63,12 @@ public sealed class AgentConnection : IDisposable
 
     public Contracts.Agent.AgentClient Client { get; }
 
+    /// <summary>A unix socket has no TLS, so it is invalid if TLS is needed.</summary>
+    public static bool IsValidAddress(string address, bool needsTls) => address.StartsWith(UnixPrefix, StringComparison.Ordinal)
+        ? !needsTls
+        : address.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_' or ':' or '[' or ']')
+            && Uri.TryCreate($"http://{address}", UriKind.Absolute, out _);
+
     public async Task<bool> AnswersAsync(CancellationToken token)
     {
         try

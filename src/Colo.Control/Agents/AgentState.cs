@@ -1,5 +1,4 @@
 using Colo.Contracts;
-using Google.Protobuf;
 
 namespace Colo.Control;
 
@@ -20,6 +19,8 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private bool stopping;
     private long messageCount;
     private long bytes;
+
+    public ReportRate Rate { get; } = new(time);
 
     public long MessageCount
     {
@@ -148,9 +149,10 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// </summary>
     private void Apply(NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone)
     {
-        foreach (IMessage report in now is null ? present : present.Append<IMessage>(now))
+        present = [.. present.Select(ReportCheck.OrFaulted)];
+        if (now is not null)
         {
-            ReportCheck.Require(report);
+            ReportCheck.Require(now);
         }
 
         lock (guard)

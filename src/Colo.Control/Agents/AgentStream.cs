@@ -44,6 +44,12 @@ internal sealed class AgentStream : IAsyncDisposable
             return poll.Fault;
         }
 
+        if (uid.Length == 0)
+        {
+            // An agent can cause this poll by ending its stream. No worker waits for it.
+            await Task.Delay(state.Rate.Count(reply.CalculateSize(), reply.Volumes.Count), time, token);
+        }
+
         try
         {
             state.Apply(uid, reply, askedAt);
@@ -121,8 +127,9 @@ internal sealed class AgentStream : IAsyncDisposable
             changed(new AgentChange(node, null));
             return state.ApiLevel >= AgentApiLevel.Current ? await StreamOrPollAsync(token) : await PollAsync(int.MaxValue, token);
         }
-        catch (Exception e) when (e is RpcException or OperationCanceledException or InvalidDataException)
+        catch (Exception e)
         {
+            // If an exception ended the loop, the agent would count as reachable forever.
             return AgentPoll.FaultOf(e);
         }
     }
@@ -160,7 +167,9 @@ internal sealed class AgentStream : IAsyncDisposable
                 return "it ended the stream";
             }
 
+            TimeSpan pause = state.Rate.Count(call.ResponseStream.Current.CalculateSize(), statuses: 1);
             Arrive(call.ResponseStream.Current);
+            await Task.Delay(pause, time, token);
             if (!isOpen && await AskAsync("", end.Token) is { } fault)
             {
                 return $"its stream is open, but: {fault}";

@@ -36,6 +36,12 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     /// <summary>Adds a node or changes its address: <c>host:port</c> or <c>unix:/path</c>. Idempotent.</summary>
     public void Set(string node, string address)
     {
+        if (!AgentConnection.IsValidAddress(address, needsTls: options.Tls is not null))
+        {
+            Disconnect(node, "its address is not host:port");
+            return;
+        }
+
         lock (guard)
         {
             if (streams.TryGetValue(node, out AgentStream? present) && present.Connection.Address == address)
@@ -49,16 +55,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     }
 
     /// <summary>Closes the connection. The time since the last heartbeat keeps counting.</summary>
-    public void Remove(string node)
-    {
-        lock (guard)
-        {
-            End(node);
-        }
-
-        StateOf(node).MarkUnreachable("its address is unknown");
-        Announce(new AgentChange(node, null));
-    }
+    public void Remove(string node) => Disconnect(node, "its address is unknown");
 
     /// <summary>Records an indirect heartbeat, such as a renewed Lease.</summary>
     public void HeardFrom(string node) => StateOf(node).RecordIndirectHeartbeat();
@@ -111,6 +108,17 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
         return known with { SilentFor = TimeSpan.FromTicks(1), Volume = null };
     }
 
+    private void Disconnect(string node, string reason)
+    {
+        lock (guard)
+        {
+            End(node);
+        }
+
+        StateOf(node).MarkUnreachable(reason);
+        Announce(new AgentChange(node, null));
+    }
+
     private AgentState StateOf(string node) => states.GetOrAdd(node, n => new AgentState(n, time, reported, Announce));
 
     private void Announce(AgentChange change) => Changed?.Invoke(change);
@@ -121,7 +129,21 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
         if (streams.TryRemove(node, out AgentStream? stream))
         {
             ending.RemoveAll(t => t.IsCompleted);
-            ending.Add(stream.DisposeAsync().AsTask());
+            ending.Add(CloseAsync(node, stream));
+        }
+    }
+
+    /// <summary>A message that arrives while the stream closes must not leave the node marked as reachable.</summary>
+    private async Task CloseAsync(string node, AgentStream stream)
+    {
+        await stream.DisposeAsync().AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        lock (guard)
+        {
+            if (!streams.ContainsKey(node) && Describe(node).Answers)
+            {
+                StateOf(node).MarkUnreachable("its address is unknown");
+                Announce(new AgentChange(node, null));
+            }
         }
     }
 }

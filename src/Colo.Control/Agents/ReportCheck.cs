@@ -21,16 +21,31 @@ internal static class ReportCheck
     /// <summary>The largest volume. The sizes of all volumes that an agent can report add up without overflow.</summary>
     public const long MaxVolumeBytes = 64L << 40;
 
-    /// <summary>
-    /// The agent repeats these limits from the spec, and the control plane only compares them. If a large value were rejected, a tenant
-    /// could make an honest agent count as unreachable.
-    /// </summary>
-    private static readonly string[] SpecLimits = ["resync_max_bytes_per_second", "max_bytes_per_second", "buffer_limit_bytes"];
-
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
-    /// <summary>Validates a report and truncates its strings.</summary>
-    /// <exception cref="InvalidDataException">A number or a time is out of range.</exception>
+    /// <summary>Returns the status, or a faulted one if it is invalid. The node's other volumes are not affected.</summary>
+    public static VolumeStatus OrFaulted(VolumeStatus volume)
+    {
+        try
+        {
+            Require(volume);
+            return volume;
+        }
+        catch (InvalidDataException e)
+        {
+            // Without a term, the replica counts as one that may hold the newest data.
+            return new()
+            {
+                Uid = volume.Uid,
+                State = ReplicaState.Faulted,
+                RecordRevision = Math.Clamp(volume.RecordRevision, 0, MaxNumber),
+                Fault = e.Message,
+            };
+        }
+    }
+
+    /// <summary>Truncates strings and clamps integers, because guests and tenants can drive those of an honest agent.</summary>
+    /// <exception cref="InvalidDataException">A volume's size or a time is out of range.</exception>
     public static void Require(IMessage report)
     {
         if (report is VolumeStatus volume)
@@ -55,10 +70,9 @@ internal static class ReportCheck
                 case string text when Cut(text) is var cut && !ReferenceEquals(cut, text):
                     field.Accessor.SetValue(report, cut);
                     break;
-                case long and >= 0 when SpecLimits.Contains(field.Name, StringComparer.Ordinal):
-                    break;
                 case long number and (< 0 or > MaxNumber):
-                    throw Impossible(field, number);
+                    field.Accessor.SetValue(report, Math.Clamp(number, 0, MaxNumber));
+                    break;
                 case double number when !double.IsFinite(number):
                     throw Impossible(field, number);
                 case Timestamp time when time.Seconds < 0 || time.Seconds > DateTimeOffset.MaxValue.ToUnixTimeSeconds()
@@ -74,6 +88,9 @@ internal static class ReportCheck
             }
         }
     }
+
+    /// <summary>Compares a reported number, which may have been clamped, with a value of the spec.</summary>
+    public static bool Matches(long reported, long wanted) => Math.Min(reported, MaxNumber) == Math.Min(wanted, MaxNumber);
 
     /// <summary>Also used for the error message of a failed agent call.</summary>
     public static string Cut(string text) => Printable.Of(text, MaxTextLength);

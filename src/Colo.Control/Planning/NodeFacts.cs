@@ -21,6 +21,9 @@ public sealed record NodeFacts(string Name)
     /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
 
+    /// <summary>The agent answers, but its Node was deleted, and with it any label that excluded it. It gets no new replicas.</summary>
+    public bool IsRemoved { get; init; }
+
     public IReadOnlyDictionary<string, PoolFacts> Pools { get; init; } = NoPools;
 
     /// <summary>Memory for buffers that no other volume has reserved. Null: an older agent does not report it.</summary>

@@ -46,6 +46,11 @@ internal sealed class NodeFilter
             return $"without {string.Join(", ", missing.Order(StringComparer.Ordinal))} of placement.nodeSelector";
         }
 
+        if (node.IsRemoved)
+        {
+            return "removed from the cluster";
+        }
+
         if (node.Excluded)
         {
             return "excluded from placement";

@@ -30,5 +30,6 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             : null;
     }
 
-    private static bool MayServe(VolumeInput input, string node) => input.Facts(node) is null or { Schedulable: true, Excluded: false };
+    private static bool MayServe(VolumeInput input, string node) =>
+        input.Facts(node) is null or { Schedulable: true, Excluded: false, IsRemoved: false };
 }

@@ -20,7 +20,9 @@ public static class VerifySchedule
 
         if (input.Verify is { State: VerifyState.Running } running)
         {
-            return limit == input.Spec.Verify.MaxBytesPerSecond ? null : new VolumeAction.Verify(primary.Node, record.Term, running.Id);
+            return ReportCheck.Matches(limit, input.Spec.Verify.MaxBytesPerSecond)
+                ? null
+                : new VolumeAction.Verify(primary.Node, record.Term, running.Id);
         }
 
         return input.Intent.Verify is { } requested ? new VolumeAction.Verify(primary.Node, record.Term, requested, IsRequested: true)

@@ -68,7 +68,6 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>The value of <see cref="ReportTrust.Annotation"/> that the message offers to the user, or null.</summary>
     public string? Consent { get; init; }
 
-    /// <summary>The target of a pending switchover.</summary>
     public string? TargetPrimary { get; init; }
 
     public UnappliedSpec? Unapplied { get; init; }

@@ -102,6 +102,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         [
             .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name)) with
             {
+                IsRemoved = nodes.Count > 0 && !nodes.ContainsKey(name),
                 Primaries = primaries[name].Count(),
                 Secondaries = secondaries[name].Count(),
             }),

@@ -170,7 +170,6 @@ public sealed class AgentWatcherTests
     [InlineData("empty volumes", "the agent reports more than 4096 volumes")]
     [InlineData("volume after volume", "it reports volumes of more than 8 MiB")]
     [InlineData("a long uid", "it reports a volume whose uid has 64 characters")]
-    [InlineData("a negative number", "it reports buffered_bytes -1, which is out of range")]
     public async Task An_agent_that_reports_too_much_counts_as_unreachable_and_the_others_do_not_notice(string what, string words)
     {
         await using FakeAgent hostile = await FakeAgent.StartAsync(apiLevel: 2);
@@ -190,9 +189,6 @@ public sealed class AgentWatcherTests
             case "empty volumes":
                 hostile.Service.Volumes = [.. Enumerable.Repeat(new VolumeStatus(), 1_000_000)];
                 break;
-            case "a negative number":
-                hostile.Service.Volumes = [new VolumeStatus { Uid = Uid, BufferedBytes = -1 }];
-                break;
             case "a long uid":
                 hostile.Service.Words = [new WatchEvent { RemovedUid = new string('u', 64) }];
                 break;
@@ -211,6 +207,51 @@ public sealed class AgentWatcherTests
         watcher.Describe("honest").Answers.ShouldBeTrue();
         watcher.Describe("honest").Volumes
             .ShouldAllBe(v => v.Fault.Length < 700, "texts are cut, because the volume's object must hold them");
+    }
+
+    [Fact]
+    public async Task An_invalid_status_faults_only_its_volume_and_counters_are_clamped()
+    {
+        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        agent.Service.Volumes =
+        [
+            new VolumeStatus { Uid = "invalid", State = ReplicaState.Running, SizeBytes = 1L << 59 },
+            new VolumeStatus { Uid = "busy", State = ReplicaState.Running, BufferedBytes = -1, RolledBackBytes = long.MaxValue },
+        ];
+        await using AgentWatcher watcher = NewWatcher();
+        watcher.Set("a", agent.Address);
+        await Eventually.TrueAsync(() => watcher.Describe("a").Answers, "the node answers");
+
+        VolumeStatus invalid = watcher.Describe("a").Volumes.Single(v => v.Uid == "invalid");
+        VolumeStatus busy = watcher.Describe("a").Volumes.Single(v => v.Uid == "busy");
+        (invalid.State, invalid.SizeBytes).ShouldBe((ReplicaState.Faulted, 0));
+        (busy.State, busy.BufferedBytes, busy.RolledBackBytes).ShouldBe((ReplicaState.Running, 0, ReportCheck.MaxNumber));
+    }
+
+    [Theory]
+    [InlineData("[x")]
+    [InlineData("host:99999")]
+    [InlineData("host:1/path")]
+    public async Task An_agent_with_an_invalid_address_counts_as_unreachable(string address)
+    {
+        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        await using AgentWatcher watcher = NewWatcher();
+        watcher.Set("a", agent.Address);
+        await Eventually.TrueAsync(() => watcher.Describe("a").Answers, "the node answers");
+
+        watcher.Set("a", address);
+
+        await FaultAsync(watcher, "a", "its address is");
+    }
+
+    [Fact]
+    public async Task An_agent_cannot_turn_off_TLS_with_a_unix_address()
+    {
+        await using AgentWatcher watcher = NewWatcher(new() { Tls = new(() => throw new InvalidOperationException()) });
+
+        watcher.Set("a", "unix:/run/other.sock");
+
+        watcher.Describe("a").Fault.ShouldBe("its address is not host:port");
     }
 
     [Fact]

@@ -40,6 +40,15 @@ public sealed class HostileReportTests
     }
 
     [Fact]
+    public void Reports_beyond_the_burst_are_read_at_a_limited_rate()
+    {
+        ReportRate rate = new(TimeProvider.System);
+
+        rate.Count((int)ReportRate.BurstBytes, statuses: 0).ShouldBe(TimeSpan.Zero);
+        rate.Count(0, statuses: 1_000_000).TotalSeconds.ShouldBeInRange(116, 123);
+    }
+
+    [Fact]
     public void A_resync_that_would_never_end_has_no_estimate() =>
         VolumeStatusBuilder.Resync(new() { TotalBytes = 1L << 46, BytesPerSecond = 1 }).EstimatedFinish.ShouldBeNull();
 

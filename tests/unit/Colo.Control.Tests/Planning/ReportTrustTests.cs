@@ -45,6 +45,15 @@ public sealed class ReportTrustTests
     }
 
     [Fact]
+    public void A_secondary_cannot_undo_Stale_with_an_earlier_report_of_its_primary()
+    {
+        ObservedReplica earlier =
+            Given.Primary() with { RecordId = "r1", RecordRevision = 9, PeerNode = "node-b", RecordedSecondary = SecondaryState.InSync };
+
+        Written(Input(Stale, earlier, Given.Secondary() with { RecordRevision = 50 })).SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
+    [Fact]
     public void No_consent_is_needed_if_the_recorded_primary_agrees_or_a_failover_is_due()
     {
         ObservedReplica former = Given.Secondary(9) with { Node = "node-a", RecordRevision = 99 };

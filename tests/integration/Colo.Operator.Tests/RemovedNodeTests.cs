@@ -1,0 +1,24 @@
+using Colo.Operator.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+
+namespace Colo.Operator.Tests;
+
+public sealed class RemovedNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
+{
+    protected override IReadOnlyList<string> Letters => ["a", "b"];
+
+    [Fact]
+    public async Task An_agent_whose_Node_was_deleted_gets_no_new_copy()
+    {
+        await Cluster.Admin.RunAsync("delete", "--raw", $"/api/v1/nodes/{Cluster.Node("b")}");
+        StartOperator();
+
+        await Cluster.CreateVolumeAsync("v");
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("v", "message"))?.Contains("removed from the cluster", StringComparison.Ordinal) == true,
+            "the status names the reason");
+        (await Cluster.StatusAsync("v", "phase")).ShouldBe("Pending");
+    }
+}
