@@ -69,7 +69,8 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
             request.GuestTcp,
             kubernetes,
             request.WithoutCheckpoints,
-            settings);
+            settings,
+            request.ReadOnlyVmDisk);
     }
 
     public static VolumeRef ParseRef(VolumeRef? volume)

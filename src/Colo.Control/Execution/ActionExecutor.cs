@@ -272,6 +272,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             Arbiter = options.Arbiter.ToAgent(),
             GuestTcp = options.GuestTcp,
             WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
+            ReadOnlyVmDisk = Spec.Mode != VolumeMode.Colo,
             Settings = settings.Json,
 
             // Older agents ignore Settings and read these two. Do not add new fields here.

@@ -82,6 +82,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The replica was prepared for a volume with checkpoints. Null if unknown.</summary>
     public bool? KeepsCheckpoint { get; init; }
 
+    /// <summary>Secondary: it rejects writes of a secondary VM. Null if unknown.</summary>
+    public bool? IsVmDiskReadOnly { get; init; }
+
     /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not report it.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
@@ -154,6 +157,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Content = status.Content,
         FormerContents = status.FormerContents,
         KeepsCheckpoint = status.HasWithoutCheckpoints ? !status.WithoutCheckpoints : null,
+        IsVmDiskReadOnly = status.HasReadOnlyVmDisk ? status.ReadOnlyVmDisk : null,
         HoldsCheckpoint = status.HasHoldsCheckpoint ? status.HoldsCheckpoint : null,
         AttachFailure = status.AttachFailure,
         SinceCheckpoint = sinceCheckpoint,

@@ -122,7 +122,7 @@ public static class VolumePlanner
         && primary.PoolFailingFor is null
         && (primary.SettingsHash is { } hash
             ? hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null)
-            : primary.ResyncBytesPerSecond is { } limit && limit != spec.Resync.MaxBytesPerSecond);
+            : primary.ResyncBytesPerSecond is { } limit && !ReportCheck.Matches(limit, spec.Resync.MaxBytesPerSecond));
 
     private static VolumePlan Unrecorded(VolumeInput input)
     {
@@ -260,7 +260,7 @@ public static class VolumePlanner
         bool takesCheckpoints = input.Spec.EffectiveCheckpointInterval is not null;
         VolumeAction[] actions =
         [
-            .. secondary.KeepsCheckpoint is { } keeps && keeps != takesCheckpoints
+            .. secondary.KeepsCheckpoint == !takesCheckpoints || secondary.IsVmDiskReadOnly == (input.Spec.Mode == VolumeMode.Colo)
                 ? [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node)]
                 : Array.Empty<VolumeAction>(),
             .. due is null ? Array.Empty<VolumeAction>() : [new VolumeAction.Checkpoint(primary.Node, record.Term, due)],

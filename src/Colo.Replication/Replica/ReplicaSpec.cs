@@ -21,7 +21,8 @@ public sealed record ReplicaSpec(
     bool GuestTcp,
     bool ArbiterKubernetes = false,
     bool WithoutCheckpoints = false,
-    ReplicaSettings? ReceivedSettings = null)
+    ReplicaSettings? ReceivedSettings = null,
+    bool ReadOnlyVmDisk = false)
 {
     /// <summary>
     /// The sections of the volume's spec. Older operators send, and older agents store, only <see cref="Buffer"/> and

@@ -11,7 +11,8 @@ public sealed partial class SecondaryReplica
     /// <summary>Active over hidden over secondary disk. Disposing it does nothing.</summary>
     public IBlockDevice SecondaryVmDisk { get; }
 
-    private bool HasSpace(CheckpointBuffers current, long bytes) => current.AllocatedBytes + bytes <= policy.LimitBytes;
+    /// <summary>Set if the volume has no secondary VM. A write would become part of the disk at a failover to the checkpoint.</summary>
+    public bool IsVmDiskReadOnly { get; set; }
 
     /// <summary>Waits at the buffer limit. Returns true if a checkpoint has freed space.</summary>
     private async ValueTask<bool> WaitForSpaceAsync(CheckpointBuffers full)
@@ -90,8 +91,28 @@ public sealed partial class SecondaryReplica
 
         private bool HoldsCheckpoint => replica.serving == Serving.Replicating && replica.HoldsCheckpoint;
 
+        /// <summary>Zeroes take less than a byte of tables per grain, and data only for the partial grains at both ends.</summary>
+        private static long SpaceFor(IOverlayDevice active, BlockRange range, bool zeroes)
+        {
+            long bytes = range.ExpandTo(active.GrainBytes, active.LengthBytes).Length;
+            return zeroes ? Math.Min(bytes, (2L * active.GrainBytes) + (bytes / active.GrainBytes)) : bytes;
+        }
+
+        /// <summary>True if a write needs no new space. A grain that was only zeroed has none yet.</summary>
+        private static async ValueTask<bool> HoldsDataAsync(IOverlayDevice active, BlockRange range)
+        {
+            List<BlockExtent> extents = [];
+            return await active.GetExtentsAsync(range, extents) == BlockStatus.Ok
+                && extents.Where(e => e.Kind == ExtentKind.Data).Sum(e => e.Range.Length) == range.Length;
+        }
+
         private async ValueTask<BlockStatus> WriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
         {
+            if (replica.IsVmDiskReadOnly)
+            {
+                return BlockStatus.NotPermitted;
+            }
+
             while (true)
             {
                 await replica.gate.EnterAsync();
@@ -102,9 +123,12 @@ public sealed partial class SecondaryReplica
                     return BlockStatus.Shutdown;
                 }
 
-                if (zeroes || buffers.Written.IsAllSet(range) || replica.HasSpace(buffers, range.Length))
+                long needed = SpaceFor(buffers.Active, range, zeroes);
+                bool isReserved = buffers.TryReserve(needed, replica.policy.LimitBytes);
+                if (isReserved || await HoldsDataAsync(buffers.Active, range))
                 {
                     BlockStatus status = await replica.view.WriteAsync(buffers, range, source, flags, zeroes);
+                    buffers.EndReservation(isReserved ? needed : 0);
                     replica.gate.Exit();
                     return status;
                 }

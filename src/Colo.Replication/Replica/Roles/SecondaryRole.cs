@@ -95,6 +95,7 @@ public sealed class SecondaryRole
         try
         {
             replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            replica.IsVmDiskReadOnly = spec.ReadOnlyVmDisk;
             IGuestExport secondaryVmDisk = await environment.ServeAsync(spec, replica.SecondaryVmDisk);
             SecondaryRole role =
                 new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);
@@ -124,7 +125,8 @@ public sealed class SecondaryRole
         requested != ResyncMode.None && (replica.State is ReplicationState.Done || hasLostFlush() || await IsStaleAsync(closing.Token));
 
     /// <summary>Applies the settings that may change while the replica is open.</summary>
-    public void Apply(ReplicaSpec spec) => replica.KeepsCheckpoint = !spec.WithoutCheckpoints;
+    public void Apply(ReplicaSpec spec) =>
+        (replica.KeepsCheckpoint, replica.IsVmDiskReadOnly) = (!spec.WithoutCheckpoints, spec.ReadOnlyVmDisk);
 
     public async Task StartAsync(ResyncMode requested)
     {
@@ -222,6 +224,7 @@ public sealed class SecondaryRole
         status.Connected = IsConnected;
         status.HoldsOlder = replica.HoldsOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
+        status.ReadOnlyVmDisk = replica.IsVmDiskReadOnly;
         status.HoldsCheckpoint = replica.HoldsCheckpoint;
         status.Epoch = replica.Epoch;
         status.CheckpointSequence = observer.Checkpoints;
