@@ -128,7 +128,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     /// <summary>True if the replica accepts guest writes, or will resume accepting them.</summary>
     public bool Serves => Role == Role.Primary &&
-        State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone or ReplicaState.FailingOver
+        State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded or ReplicaState.FailingOver
             or ReplicaState.FailoverFailed or ReplicaState.Done;
 
     /// <summary>A secondary may report Running during a resync. Only the primary reports the progress.</summary>

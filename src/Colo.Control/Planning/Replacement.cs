@@ -14,7 +14,7 @@ public static class Replacement
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
-            ReplicaState.Prepared or ReplicaState.Alone or ReplicaState.Done or ReplicaState.Running or ReplicaState.Syncing))
+            ReplicaState.Prepared or ReplicaState.Degraded or ReplicaState.Done or ReplicaState.Running or ReplicaState.Syncing))
         {
             return null;
         }

@@ -118,7 +118,7 @@ public static class VolumePlanner
     /// <summary>The stored settings are not changed while a promoted primary commits its buffer.</summary>
     private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary) =>
         primary.IsPrimaryOf(record.Term)
-        && primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Alone
+        && primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded
         && primary.PoolFailingFor is null
         && (primary.SettingsHash is { } hash
             ? hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null)

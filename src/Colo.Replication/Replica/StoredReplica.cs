@@ -88,7 +88,8 @@ public sealed record StoredReplica
     public string DiskIdentity { get; init; } = "";
 
     /// <summary>A user accepted this disk, so it may serve although the record names newer data. Cleared once it has served.</summary>
-    public bool IsVouchedFor { get; init; }
+    [JsonPropertyName("isVouchedFor")]
+    public bool IsAcceptedByUser { get; init; }
 
     /// <summary>The disk's modification time at the clean close, in microseconds. 0 if unknown.</summary>
     public long DiskChanged { get; init; }

@@ -66,7 +66,7 @@ public class KillTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x31, "0", "1M");
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
         VolumeStatus alone = await pair.A.StatusAsync(uid);
-        alone.State.ShouldBe(ReplicaState.Alone);
+        alone.State.ShouldBe(ReplicaState.Degraded);
         alone.Error.Name.ShouldBe("Forward");
 
         await pair.B.StartAsync();

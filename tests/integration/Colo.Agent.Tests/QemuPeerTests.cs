@@ -144,7 +144,7 @@ public sealed class QemuPeerTests : IDisposable
 
         await Guest.WriteAsync(agent.GuestUri(uid), 0x33, "64k", "64k");
         Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
-        (await agent.StatusAsync(uid)).State.ShouldBe(ReplicaState.Alone);
+        (await agent.StatusAsync(uid)).State.ShouldBe(ReplicaState.Degraded);
         failure = await Should.ThrowAsync<RpcException>(() => CheckpointAsync(agent, uid));
         failure.Status.Detail.ShouldContain("there is no secondary (Degraded: the link to qemu is lost");
         await Guest.ExpectAsync(agent.GuestUri(uid), 0x33, "64k", "64k");

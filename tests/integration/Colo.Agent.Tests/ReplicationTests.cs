@@ -188,7 +188,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         Pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
         await Guest.WriteAsync(A.GuestUri(uid), 0x71, "0", "4k");
-        (await A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Alone);
+        (await A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Degraded);
     }
 
     [Fact]

@@ -100,7 +100,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         using AsyncServerStreamingCall<WatchEvent> watch = A.Client.Watch(new WatchRequest { Uid = uid });
         (await NextStatusAsync(watch)).State.ShouldBe(ReplicaState.Running);
         await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
-        await UntilAsync(watch, change => change.Status?.State == ReplicaState.Alone);
+        await UntilAsync(watch, change => change.Status?.State == ReplicaState.Degraded);
         await A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
         await UntilAsync(watch, change => change.RemovedUid == uid);
     }
@@ -156,7 +156,7 @@ public class SurfaceTests(PairFixture fixture) : IClassFixture<PairFixture>
         using AsyncServerStreamingCall<WatchEvent> watch = A.Client.Watch(new WatchRequest { Uid = uid });
         (await NextStatusAsync(watch)).Connected.ShouldBeTrue();
         await Pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) });
-        await UntilAsync(watch, change => change.Status is { State: ReplicaState.Alone, SecondaryState: SecondaryState.Stale });
+        await UntilAsync(watch, change => change.Status is { State: ReplicaState.Degraded, SecondaryState: SecondaryState.Stale });
     }
 
     [Fact]

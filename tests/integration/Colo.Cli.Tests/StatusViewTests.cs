@@ -91,7 +91,7 @@ public sealed class StatusViewTests
             {
                 Node = "node-a",
                 Role = Role.Primary,
-                State = "Alone",
+                State = "Degraded",
                 Online = true,
                 InSync = true,
                 Term = 2,

@@ -172,7 +172,7 @@ internal sealed class SimulatedNode(string name, string address, SimulatedFleet 
             {
                 lock (guard)
                 {
-                    (replica.State, replica.SecondaryState) = (ReplicaState.Alone, SecondaryState.Stale);
+                    (replica.State, replica.SecondaryState) = (ReplicaState.Degraded, SecondaryState.Stale);
                 }
             }
 

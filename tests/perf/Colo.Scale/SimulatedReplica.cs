@@ -37,7 +37,7 @@ internal sealed class SimulatedReplica(PrepareRequest prepared)
 
     public void Promote(long term) =>
         (Role, Term, State, SecondaryState, Connected, Checkpoints) =
-        (Role.Primary, term, ReplicaState.Alone, SecondaryState.Stale, false, 0);
+        (Role.Primary, term, ReplicaState.Degraded, SecondaryState.Stale, false, 0);
 
     public VolumeStatus Status(string node, string address) => new()
     {

@@ -56,7 +56,7 @@ internal static class DiskIdentityCheck
             BootId = BootId.Current,
             Generation = Guid.NewGuid().ToString("N"),
             PeerGeneration = "",
-            IsVouchedFor = true,
+            IsAcceptedByUser = true,
 
             // The lineage describes another disk. Null resets it at the next open.
             LineageWrites = null,

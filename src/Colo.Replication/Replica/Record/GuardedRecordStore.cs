@@ -37,9 +37,9 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         }
 
         RecordChange change = await records.TryReplaceAsync(expected, next, token);
-        if (change.Done && metadata.Known is { IsVouchedFor: true })
+        if (change.Done && metadata.Known is { IsAcceptedByUser: true })
         {
-            await metadata.UpdateAsync(known => known with { IsVouchedFor = false });
+            await metadata.UpdateAsync(known => known with { IsAcceptedByUser = false });
         }
 
         return change.Current is { } current ? change with { Current = await CheckedAsync(current) } : change;

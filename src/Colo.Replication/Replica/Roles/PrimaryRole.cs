@@ -93,7 +93,7 @@ public sealed class PrimaryRole
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = start.WaitForSecondary,
-                AcceptsOlderCopy = metadata.Current.IsVouchedFor,
+                AcceptsOlderCopy = metadata.Current.IsAcceptedByUser,
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
@@ -434,7 +434,7 @@ public sealed class PrimaryRole
             ? ReplicaState.Syncing
             : ReplicaState.Running,
         (ServeState.Degraded, ReplicationState.None) => ReplicaState.Prepared,
-        (ServeState.Degraded, _) => ReplicaState.Alone,
+        (ServeState.Degraded, _) => ReplicaState.Degraded,
         _ => ReplicaState.Absent,
     };
 

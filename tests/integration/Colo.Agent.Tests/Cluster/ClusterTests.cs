@@ -112,7 +112,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         VolumeRecord record = (await pair.Record("disk", uid).ReadAsync(None)).ShouldNotBeNull();
         record.SecondaryState.ShouldBe(SecondaryState.Stale);
         record.Term.ShouldBe(1);
-        (await pair.A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Alone);
+        (await pair.A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Degraded);
         await Eventually.TrueAsync(
             async () => (await pair.A.ScrapeAsync()).Contains("colo_agent_lease_held{node=\"a\"} 1", StringComparison.Ordinal),
             "the lease is renewed again");

@@ -6,7 +6,7 @@ using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation.Agents;
 
-/// <summary>The agent's replication exports. A <see cref="Mutant"/> wraps the device behind them, or leaves their connections open.</summary>
+/// <summary>The agent's replication exports. A <see cref="Mutant"/> wraps their device, or leaves their connections open.</summary>
 internal sealed class SimExports(AgentParts parts) : IReplicationExports
 {
     public void Announce(string uid, long term) => parts.Exports.Announce(uid, term);

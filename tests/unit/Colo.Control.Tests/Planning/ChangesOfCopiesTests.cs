@@ -14,7 +14,7 @@ public sealed class ChangesOfCopiesTests
     public void A_node_that_stays_away_loses_its_copy_to_another_after_the_time_of_the_spec()
     {
         VolumeRecord stale = Given.Record(SecondaryState.Stale);
-        ObservedReplica alone = Given.Primary(stage: ReplicaState.Alone);
+        ObservedReplica alone = Given.Primary(stage: ReplicaState.Degraded);
 
         Plan([A, B, C], stale, alone, Given.Silent("node-b", 599)).Actions.ShouldBeEmpty();
         Plan([A, B, C], stale, alone, Given.Silent("node-b", 600)).Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Secondary
@@ -25,7 +25,7 @@ public sealed class ChangesOfCopiesTests
     [Fact]
     public void A_copy_whose_node_is_gone_gets_another_node()
     {
-        VolumePlan plan = Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
+        VolumePlan plan = Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Gone);
 
         plan.State.ShouldBe(VolumeState.Replacing);
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>()
@@ -35,9 +35,9 @@ public sealed class ChangesOfCopiesTests
     [Fact]
     public void A_node_that_is_only_silent_or_only_just_gone_keeps_its_copy()
     {
-        Plan([A, B, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone)
+        Plan([A, B, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Gone)
             .State.ShouldBe(VolumeState.SecondaryLost);
-        Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Silent("node-b", 10))
+        Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", 10))
             .State.ShouldBe(VolumeState.SecondaryLost);
     }
 
@@ -64,7 +64,7 @@ public sealed class ChangesOfCopiesTests
     public void Where_there_is_no_other_node_the_volume_stays_and_says_so()
     {
         VolumePlan plan = Plan(
-            [A, C with { Schedulable = false }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Gone);
+            [A, C with { Schedulable = false }], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Gone);
 
         plan.State.ShouldBe(VolumeState.SecondaryLost);
         plan.Message.ShouldContain("node-c: cordoned");
@@ -90,7 +90,7 @@ public sealed class ChangesOfCopiesTests
 
         Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), intent: asked).Actions.ShouldHaveSingleItem()
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
-        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(), intent: asked).Actions
+        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Secondary(), intent: asked).Actions
             .ShouldBe([
             new VolumeAction.PrepareSecondary("node-b", 7, "node-a"),
             new VolumeAction.StartSecondary("node-b", 7),
@@ -105,7 +105,7 @@ public sealed class ChangesOfCopiesTests
     public void A_copy_that_is_damaged_or_unrelated_is_set_aside_before_a_new_one_is_filled(
         ReplicaState stage, string content, RebuildStep step)
     {
-        ObservedReplica primary = Given.Primary(stage: ReplicaState.Alone) with { Content = "2", FormerContents = ["1"] };
+        ObservedReplica primary = Given.Primary(stage: ReplicaState.Degraded) with { Content = "2", FormerContents = ["1"] };
         ObservedReplica secondary = Given.Secondary(stage: stage) with { Content = content, Error = "disk.raw is another file" };
 
         VolumePlan plan = Given.Plan(

@@ -117,7 +117,7 @@ public sealed class FailoverTests
     public void A_faulted_second_copy_is_opened_again_because_the_fault_may_have_been_transient()
     {
         VolumePlan plan = Given.Plan(
-            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone),
+            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded),
             Given.Secondary(stage: ReplicaState.Faulted) with { Connected = false, Error = "the lineage cannot be written" });
 
         plan.Actions[0].ShouldBe(new VolumeAction.PrepareSecondary("node-b", 7, "node-a"));
@@ -215,7 +215,7 @@ public sealed class FailoverTests
         const string risk = "node-a cannot be reached: writes that it acknowledges until it reads the record are lost";
 
         Given.Plan(Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor, intent: forced).Message.ShouldContain(risk);
-        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Survivor, intent: forced).Message
+        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Survivor, intent: forced).Message
             .ShouldNotContain("reached");
     }
 

@@ -145,7 +145,7 @@ internal sealed class ModelWorld
         }
 
         MarkStale();
-        at.State = at.State is ReplicaState.FailingOver or ReplicaState.Prepared ? at.State : ReplicaState.Alone;
+        at.State = at.State is ReplicaState.FailingOver or ReplicaState.Prepared ? at.State : ReplicaState.Degraded;
         Acknowledge(at, write);
     }
 
@@ -192,7 +192,7 @@ internal sealed class ModelWorld
         foreach (ModelAgent agent in Agents.Where(
             a => a is { Answers: true, Role: Role.Primary, State: ReplicaState.Running, Connected: false }))
         {
-            agent.State = ReplicaState.Alone;
+            agent.State = ReplicaState.Degraded;
         }
     }
 
@@ -202,7 +202,7 @@ internal sealed class ModelWorld
         {
             if (agent.State == ReplicaState.FailingOver)
             {
-                agent.State = ReplicaState.Alone;
+                agent.State = ReplicaState.Degraded;
             }
 
             ModelAgent? peer = Peer(agent);
@@ -216,7 +216,7 @@ internal sealed class ModelWorld
             }
             else if (agent.State == ReplicaState.Syncing && !agent.Connected)
             {
-                agent.State = ReplicaState.Alone;
+                agent.State = ReplicaState.Degraded;
             }
         }
     }
@@ -302,7 +302,7 @@ internal sealed class ModelWorld
         VolumeAction.DetachSecondary detach => Change(Is(this[detach.Node], Role.Primary, detach.Term) && Record!.Term == detach.Term, () =>
         {
             MarkStale();
-            this[detach.Node].State = ReplicaState.Alone;
+            this[detach.Node].State = ReplicaState.Degraded;
             Disconnect(this[detach.Node]);
         }),
         VolumeAction.DeleteReplica delete => Change(MayPrepare(this[delete.Node], delete.Term), () => Delete(this[delete.Node])),

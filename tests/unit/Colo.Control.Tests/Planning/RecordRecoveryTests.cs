@@ -50,7 +50,7 @@ public sealed class RecordRecoveryTests
     [Fact]
     public void A_node_whose_pool_is_not_mounted_or_whose_replica_cannot_be_read_may_hold_the_newest_copy()
     {
-        ObservedReplica alone = Primary with { State = ReplicaState.Alone, Connected = false };
+        ObservedReplica alone = Primary with { State = ReplicaState.Degraded, Connected = false };
         VolumeInput unmounted = Given.Input(null, alone, Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] };
         VolumePlanner.Plan(unmounted).Message.ShouldContain("waiting for node-b");
         Given.Plan(null, alone, Given.Empty("node-b") with { State = ReplicaState.Faulted }).Message.ShouldContain("waiting for node-b");
@@ -59,7 +59,7 @@ public sealed class RecordRecoveryTests
     [Fact]
     public void A_node_that_missed_writes_by_the_newest_record_is_not_waited_for()
     {
-        ObservedReplica alone = Primary with { State = ReplicaState.Alone, Connected = false, RecordedSecondary = SecondaryState.Stale };
+        ObservedReplica alone = Primary with { State = ReplicaState.Degraded, Connected = false, RecordedSecondary = SecondaryState.Stale };
 
         Created(Given.Plan(null, alone, Given.Silent("node-b", 60))).ShouldBe(
             new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale)
@@ -164,7 +164,7 @@ public sealed class RecordRecoveryTests
     public void A_restored_old_record_is_repaired_from_what_the_primary_says()
     {
         VolumeRecord old = Given.Record() with { RecordId = "r1", Revision = 10 };
-        ObservedReplica alone = Primary with { State = ReplicaState.Alone, Connected = false, RecordedSecondary = SecondaryState.Stale };
+        ObservedReplica alone = Primary with { State = ReplicaState.Degraded, Connected = false, RecordedSecondary = SecondaryState.Stale };
 
         VolumePlan plan = Given.Plan(old, alone, Secondary);
 

@@ -86,7 +86,7 @@ public sealed class ReportTrustTests
     }
 
     private static ObservedReplica Claim(string node) =>
-        Given.Primary(9, ReplicaState.Alone) with { Node = node, RecordRevision = 100, RecordedSecondary = SecondaryState.Stale };
+        Given.Primary(9, ReplicaState.Degraded) with { Node = node, RecordRevision = 100, RecordedSecondary = SecondaryState.Stale };
 
     private static VolumeInput Input(VolumeRecord record, params ObservedReplica[] nodes) =>
         new(Given.Uid, Given.Spec(), record, nodes, VolumeIntent.None) { Candidates = [], Holders = [.. nodes.Select(n => n.Node)] };

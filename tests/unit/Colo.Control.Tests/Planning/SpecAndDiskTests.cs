@@ -77,7 +77,7 @@ public sealed class SpecAndDiskTests
         (created.State, created.Actions.Count, created.Unapplied!.Message).ShouldBe((VolumeState.SpecInvalid, 0, sentence));
 
         VolumePlan existing = Given.Plan(
-            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Alone), Given.Secondary(stage: ReplicaState.Prepared),
+            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Secondary(stage: ReplicaState.Prepared),
             spec);
         existing.Actions.ShouldNotBeEmpty();
         existing.Unapplied.ShouldBe(new UnappliedSpec(UnappliedSpec.NotSupported, sentence));

@@ -71,7 +71,7 @@ public sealed class StartOrderTests
     {
         ObservedReplica returned = new("node-b", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Fenced, Term = 7 };
 
-        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Stale, 8), Given.Primary(8, ReplicaState.Alone), returned);
+        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Stale, 8), Given.Primary(8, ReplicaState.Degraded), returned);
 
         plan.Actions.ShouldBe(
         [
@@ -86,7 +86,7 @@ public sealed class StartOrderTests
     {
         ObservedReplica old = new("node-b", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Running, Term = 7 };
 
-        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Stale, 8), Given.Primary(8, ReplicaState.Alone), old);
+        VolumePlan plan = Given.Plan(Given.Record(SecondaryState.Stale, 8), Given.Primary(8, ReplicaState.Degraded), old);
 
         plan.Actions[0].ShouldBe(new VolumeAction.PrepareSecondary("node-b", 8, "node-a"));
     }

@@ -64,7 +64,7 @@ public sealed class SwitchoverTests
     public void It_is_done_when_the_target_serves_and_the_former_primary_is_taken_in_again()
     {
         VolumeRecord swapped = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale);
-        ObservedReplica serving = new("node-b", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Alone, Term = 8 };
+        ObservedReplica serving = new("node-b", TimeSpan.Zero) { Role = Role.Primary, State = ReplicaState.Degraded, Term = 8 };
 
         VolumePlan plan = Given.Plan(swapped, Given.Empty("node-a"), serving, intent: ToB);
 
