@@ -48,7 +48,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         }
 
         await using RecordWatch watch = new(testbed);
-        Injector injector = new(testbed);
+        Injector injector = new(testbed, guests);
         RoundChecks checks = new(testbed, guests);
         long start = Stopwatch.GetTimestamp();
         try

@@ -24,7 +24,9 @@ internal sealed class Guests(WriteJournal journal)
     };
 
     private readonly Lock gate = new();
-    private GuestWriter[] writers = [];
+    private readonly SemaphoreSlim restarting = new(1);
+    private readonly Dictionary<string, GuestWriter> writers = new(StringComparer.Ordinal);
+    private int seed;
     private string? servingNode;
     private long servingSince;
     private long lastAck;
@@ -46,24 +48,41 @@ internal sealed class Guests(WriteJournal journal)
     public void Start(Testbed testbed, int round)
     {
         (LongestSilence, lastAck) = (TimeSpan.Zero, Stopwatch.GetTimestamp());
-        writers =
-        [
-            .. Testbed.Nodes.Select((node, i) => GuestWriter.Start(
-                () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node))),
-                Load with { Seed = (round * 100) + (i * 10), OnAcknowledged = sent => CountAcknowledgement(node, sent) },
-                journal)),
-        ];
+        seed = round * 100;
+        foreach (string node in Testbed.Nodes)
+        {
+            StartWriter(testbed, node);
+        }
+    }
+
+    /// <summary>The guest dies with its requests in flight, and its successor writes to the same slots.</summary>
+    public async Task RestartAsync(Testbed testbed, string node)
+    {
+        await restarting.WaitAsync();
+        await StopAsync(writers[node]);
+        StartWriter(testbed, node);
+        restarting.Release();
     }
 
     public async Task StopAsync()
     {
-        foreach (GuestWriter writer in writers)
+        foreach (GuestWriter writer in writers.Values)
         {
-            await writer.DisposeAsync();
-            Reads += writer.Reads;
-            Flushes += writer.Flushes;
+            await StopAsync(writer);
         }
     }
+
+    private async Task StopAsync(GuestWriter writer)
+    {
+        await writer.DisposeAsync();
+        Reads += writer.Reads;
+        Flushes += writer.Flushes;
+    }
+
+    private void StartWriter(Testbed testbed, string node) => writers[node] = GuestWriter.Start(
+        () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node))),
+        Load with { Seed = seed += 10, OnAcknowledged = sent => CountAcknowledgement(node, sent) },
+        journal);
 
     private void CountAcknowledgement(string node, long sent)
     {

@@ -10,6 +10,9 @@ internal enum FaultKind
     FreezeOperator,
     KillArbiter,
     FreezeArbiter,
+    KillGuest,
+    LoseRecord,
+    RestoreRecord,
     Switchover,
     CutPeers,
     CutPeersOneWay,
@@ -17,8 +20,10 @@ internal enum FaultKind
     CutArbiterOneWay,
     CutOperator,
     CutOperatorOneWay,
+    HoldConnections,
     LosePackets,
     SlowLink,
+    MissingPool,
     FullDisk,
     DiskErrors,
     FlushErrors,
@@ -43,7 +48,7 @@ internal sealed record Fault(FaultKind Kind, Role Role, TimeSpan After, TimeSpan
     public override string ToString()
     {
         string whom = Kind is FaultKind.KillOperator or FaultKind.FreezeOperator or FaultKind.KillArbiter
-            or FaultKind.FreezeArbiter or FaultKind.Switchover
+            or FaultKind.FreezeArbiter or FaultKind.Switchover or FaultKind.LoseRecord or FaultKind.RestoreRecord
             ? "" : $" {Role}";
         return string.Create(CultureInfo.InvariantCulture, $"{Kind}{whom} {After.TotalSeconds:0.0}+{For.TotalSeconds:0.0}s");
     }

@@ -1,9 +1,11 @@
+using System.Text.Json.Nodes;
 using Colo.Chaos.World;
+using Colo.Testing;
 
 namespace Colo.Chaos.Faults;
 
 /// <summary>Injects, heals and counts faults.</summary>
-internal sealed class Injector(Testbed testbed)
+internal sealed class Injector(Testbed testbed, Guests guests)
 {
     /// <summary>A bad link drops one in this many packets.</summary>
     private const int LostOneIn = 5;
@@ -61,6 +63,11 @@ internal sealed class Injector(Testbed testbed)
             FaultKind.FreezeOperator => testbed.Operator.FreezeAsync(),
             FaultKind.KillArbiter => ArbiterAsync(testbed.Api.StopAsync, StartArbiterAgainAsync),
             FaultKind.FreezeArbiter => ArbiterAsync(testbed.Api.FreezeAsync, testbed.Api.ThawAsync),
+            FaultKind.KillGuest => AtEnd(() => guests.RestartAsync(testbed, node)),
+            FaultKind.LoseRecord => AtEnd(() => testbed.ReplaceStatusAsync(_ => null)),
+            FaultKind.RestoreRecord => RestoreRecordAsync(secondary),
+            FaultKind.HoldConnections => testbed.Links.HoldConnectionsAsync(node, testbed.Links.AddressOf(peer)),
+            FaultKind.MissingPool => HidePoolAsync(node),
             FaultKind.Switchover => SwitchoverAsync(secondary),
             FaultKind.CutPeers => testbed.Links.CutAsync(node, testbed.Links.AddressOf(peer), Direction.Both),
             FaultKind.CutPeersOneWay => testbed.Links.CutAsync(node, testbed.Links.AddressOf(peer), oneWay),
@@ -83,6 +90,42 @@ internal sealed class Injector(Testbed testbed)
     {
         await victim.KillAsync();
         return victim.EnsureStartedAsync;
+    }
+
+    private static Task<Func<Task>> AtEnd(Func<Task> action) => Task.FromResult(action);
+
+    /// <summary>Backs up the record, lets the secondary become Stale, and restores the backup if the term is still the same.</summary>
+    private async Task<Func<Task>> RestoreRecordAsync(string secondary)
+    {
+        JsonNode? backup = (await testbed.ReadAsync())?["status"]?.DeepClone();
+        Func<Task> start = await KillAsync(testbed.Agents[secondary]);
+        return async () =>
+        {
+            await testbed.ReplaceStatusAsync(now => (long?)now?["term"] == (long?)backup?["term"] ? backup : now);
+            await start();
+        };
+    }
+
+    /// <summary>The agent starts before its pool is mounted.</summary>
+    private async Task<Func<Task>> HidePoolAsync(string node)
+    {
+        SupervisedProcess agent = testbed.Agents[node];
+        string pool = testbed.Disks[node].Directory;
+        await agent.KillAsync();
+
+        // This fails while the disk below fails.
+        bool isHidden = (await Tool.RunAsync("mount", "-t", "tmpfs", "-o", "ro,mode=700", Links.Run, pool)).ExitCode == 0;
+        await agent.EnsureStartedAsync();
+        return async () =>
+        {
+            await agent.KillAsync();
+            if (isHidden)
+            {
+                (await Tool.RunAsync("umount", "--lazy", pool)).EnsureSuccess();
+            }
+
+            await agent.EnsureStartedAsync();
+        };
     }
 
     /// <summary>One outage of the arbiter at a time: a server that is stopped cannot be frozen.</summary>

@@ -97,6 +97,22 @@ internal sealed class Links : IAsyncDisposable
         return await RuleAsync(place, rules);
     }
 
+    /// <summary>Drops the large packets of the existing connections. Keepalives and new connections pass. TCP resends later.</summary>
+    public async Task<Func<Task>> HoldConnectionsAsync(string place, IPAddress other)
+    {
+        string sockets = (await Tool.RunAsync("ss", "-N", Namespace(place), "-Htn", "dst", other.ToString())).EnsureSuccess();
+        string[] large = ["-m", "length", "--length", "200:", "-j", "DROP"];
+        List<string[]> rules = [];
+        foreach (string line in sockets.Split('\n', StringSplitOptions.RemoveEmptyEntries))
+        {
+            string[] ports = [.. line.Split(' ').Where(word => word.Contains(':')).Select(address => address.Split(':')[^1])];
+            rules.Add(["OUTPUT", "-p", "tcp", "--sport", ports[0], "--dport", ports[1], .. large]);
+            rules.Add(["INPUT", "-p", "tcp", "--sport", ports[1], "--dport", ports[0], .. large]);
+        }
+
+        return await RuleAsync(place, rules);
+    }
+
     /// <summary>Drops packets in both directions. TCP turns the losses into delays of up to seconds.</summary>
     public Task<Func<Task>> LosePacketsAsync(string place, int oneIn)
     {

@@ -69,32 +69,25 @@ internal sealed class Testbed : IAsyncDisposable
         new[] { disks[node].Below, Path.Combine(Root(node), "mem") }.Where(System.IO.Directory.Exists)
             .SelectMany(d => System.IO.Directory.EnumerateFiles(d, "*.qcow2", SearchOption.AllDirectories));
 
-    /// <summary>Reads the record. Returns null if the API server does not answer.</summary>
-    public async Task<VolumeRecord?> ReadRecordAsync()
+    public Task<JsonNode?> ReadAsync() => TrySendAsync(api!.SendAsync(HttpMethod.Get, VolumePath));
+
+    /// <summary>Null if the API server does not answer, or there is no record.</summary>
+    public async Task<VolumeRecord?> ReadRecordAsync() =>
+        await ReadAsync() is { } volume && VolumeRecord.Parse(volume) is { Term: > 0 } record ? record : null;
+
+    public async Task ReplaceStatusAsync(Func<JsonNode?, JsonNode?> change)
     {
-        try
+        if (await ReadAsync() is { } volume)
         {
-            KubeAnswer answer = await api!.SendAsync(HttpMethod.Get, VolumePath).WaitAsync(TimeSpan.FromSeconds(2));
-            return answer.IsSuccess ? VolumeRecord.Parse(answer.Body) : null;
-        }
-        catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException)
-        {
-            return null;
+            volume["status"] = change(volume["status"]?.DeepClone()) ?? new JsonObject();
+            await TrySendAsync(api!.SendAsync(HttpMethod.Put, VolumePath + "/status", volume));
         }
     }
 
-    /// <summary>Requests a switchover. The request is lost if the API server is down.</summary>
-    public async Task RequestSwitchoverAsync(string node)
+    public Task RequestSwitchoverAsync(string node)
     {
         JsonNode patch = JsonNode.Parse($$"""{"metadata": {"annotations": {"colo.dev/switchover": "{{node}}"} } }""")!;
-        try
-        {
-            await api!.SendAsync(HttpMethod.Patch, VolumePath, patch, "application/merge-patch+json").WaitAsync(TimeSpan.FromSeconds(2));
-        }
-        catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException)
-        {
-            // The API server is down, which is one of the faults.
-        }
+        return TrySendAsync(api!.SendAsync(HttpMethod.Patch, VolumePath, patch, "application/merge-patch+json"));
     }
 
     public async Task<string> DescribeAsync() =>
@@ -132,6 +125,19 @@ internal sealed class Testbed : IAsyncDisposable
     }
 
     private static string VolumePath => $"/apis/colo.dev/v1alpha1/namespaces/{Namespace}/replicatedvolumes/{Volume}";
+
+    /// <summary>Null if the request fails. An API server that is down is one of the faults.</summary>
+    private static async Task<JsonNode?> TrySendAsync(Task<KubeAnswer> request)
+    {
+        try
+        {
+            return await request.WaitAsync(TimeSpan.FromSeconds(2)) is { IsSuccess: true } answer ? answer.Body : null;
+        }
+        catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException)
+        {
+            return null;
+        }
+    }
 
     private string Root(string node) => directory.File(node);
 
