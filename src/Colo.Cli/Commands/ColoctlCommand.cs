@@ -18,6 +18,58 @@ internal static class ColoctlCommand
           5  verify found differences and repaired them
         """;
 
+    /// <summary>Runs a command line and returns the exit code.</summary>
+    public static async Task<int> RunAsync(string[] args)
+    {
+        RootCommand root = Create();
+        if (CalledAs.PluginCompletion)
+        {
+            return CompletionCommand.Answer(root, args);
+        }
+
+        if (args is [CompletionCommand.CallBack, ..])
+        {
+            return CompletionCommand.Answer(root, args[1..]);
+        }
+
+        ParseResult parsed = root.Parse(args);
+        if (parsed.Errors.Count > 0)
+        {
+            foreach (string message in parsed.Errors.Select(e => e.Message).Distinct(StringComparer.Ordinal))
+            {
+                await Console.Error.WriteLineAsync($"{CalledAs.Command}: {message}");
+            }
+
+            await Console.Error.WriteLineAsync($"{CalledAs.Command}: run with --help for usage");
+            return ExitCode.Usage;
+        }
+
+        try
+        {
+            return await parsed.InvokeAsync(new InvocationConfiguration
+            {
+                EnableDefaultExceptionHandler = false,
+
+                // After Ctrl-C, restoring the screen and closing watches can be slow on a busy machine.
+                ProcessTerminationTimeout = TimeSpan.FromSeconds(10),
+            });
+        }
+        catch (CommandException e)
+        {
+            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {e.Message}");
+            return e.Code;
+        }
+        catch (OperationCanceledException)
+        {
+            return ExitCode.Failed;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {e.Message}");
+            return ExitCode.Failed;
+        }
+    }
+
     public static RootCommand Create()
     {
         RootCommand root = new(Purpose)

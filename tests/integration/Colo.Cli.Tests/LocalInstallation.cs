@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Colo.Cli.Commands;
 using Colo.Testing;
 
 namespace Colo.Cli.Tests;
@@ -15,8 +16,12 @@ internal sealed class LocalInstallation : IAsyncDisposable
 
     public static Task<ToolResult> ColoctlAsync(params string[] arguments) => Tool.RunAsync(Coloctl, arguments);
 
-    public Task<ToolResult> LocalAsync(string verb, params string[] arguments) =>
-        ColoctlAsync(["local", verb, .. arguments, "--dir", State]);
+    /// <summary>Commands that start no other process run in the test's process.</summary>
+    public Task<ToolResult> LocalAsync(string verb, params string[] arguments)
+    {
+        string[] all = ["local", verb, .. arguments, "--dir", State];
+        return verb is "up" or "start-agent" ? ColoctlAsync(all) : InProcess.RunAsync(Coloctl, ColoctlCommand.RunAsync, all);
+    }
 
     public string CommandLine(string arguments) => $"{Coloctl} local {arguments} --dir {State}";
 

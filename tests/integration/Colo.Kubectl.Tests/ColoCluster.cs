@@ -126,7 +126,8 @@ public sealed class ColoCluster : IAsyncLifetime
             ["lastTimestamp"] = Time(last),
             ["source"] = new JsonObject { ["component"] = "colo-operator" },
         };
-        (await Admin.RunWithInputAsync(happened.ToJsonString(), ["create", "-f", "-"])).EnsureSuccess();
+        KubeAnswer answer = await Server.SendAsync(HttpMethod.Post, $"/api/v1/namespaces/{@namespace}/events", happened);
+        answer.IsSuccess.ShouldBeTrue(answer.Body.ToJsonString());
     }
 
     /// <summary>A user with one role in one namespace.</summary>

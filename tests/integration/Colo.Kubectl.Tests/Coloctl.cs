@@ -1,3 +1,4 @@
+using Colo.Cli.Commands;
 using Colo.Testing;
 using Colo.Testing.Kube;
 using Colo.Testing.Local;
@@ -16,8 +17,9 @@ internal sealed class Coloctl(string kubeconfig, string @namespace)
 
     public string CommandLine(string arguments) => $"{Program} {arguments} --kubeconfig {kubeconfig} -n {@namespace}";
 
-    /// <summary>Omits -n if <paramref name="arguments"/> select the namespaces.</summary>
-    public Task<ToolResult> RunAsync(params string[] arguments) => RunWithAsync([], arguments);
+    /// <summary>Runs in the test's process. The other methods start a process.</summary>
+    public Task<ToolResult> RunAsync(params string[] arguments) =>
+        InProcess.RunAsync(Program, ColoctlCommand.RunAsync, Complete(arguments));
 
     public async Task<ToolResult> RunWithAsync(Dictionary<string, string> environment, params string[] arguments)
     {
@@ -27,8 +29,7 @@ internal sealed class Coloctl(string kubeconfig, string @namespace)
 
     public RunningTool Start(Dictionary<string, string> environment, params string[] arguments)
     {
-        string[] inNamespace = arguments.Any(a => a is "-A" or "-n") ? [] : ["-n", @namespace];
-        RunningTool tool = RunningTool.Start(Program, [.. arguments, "--kubeconfig", kubeconfig, .. inNamespace], environment);
+        RunningTool tool = RunningTool.Start(Program, Complete(arguments), environment);
         tool.Process.StandardInput.Close();
         return tool;
     }
@@ -45,5 +46,12 @@ internal sealed class Coloctl(string kubeconfig, string @namespace)
         await using RunningTool tool = RunningTool.Start(await KubePrograms.PathOfAsync("kubectl"), arguments, environment);
         tool.Process.StandardInput.Close();
         return await tool.WaitAsync();
+    }
+
+    /// <summary>Omits -n if <paramref name="arguments"/> select the namespaces.</summary>
+    private string[] Complete(string[] arguments)
+    {
+        string[] inNamespace = arguments.Any(a => a is "-A" or "-n") ? [] : ["-n", @namespace];
+        return [.. arguments, "--kubeconfig", kubeconfig, .. inNamespace];
     }
 }

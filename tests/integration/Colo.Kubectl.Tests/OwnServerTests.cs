@@ -6,6 +6,8 @@ namespace Colo.KubectlTests;
 /// <summary>Tests that need their own API server: a missing CRD, an outage, and a missing or present operator Lease.</summary>
 public sealed class OwnServerTests
 {
+    private static readonly TimeSpan RenewInterval = TimeSpan.FromMilliseconds(300);
+
     [Fact]
     public async Task Without_the_CRD_it_says_what_to_install()
     {
@@ -74,6 +76,7 @@ public sealed class OwnServerTests
         for (int second = 3; !asking.IsCompleted; second++)
         {
             await RenewAsync(server, second);
+            await Task.WhenAny(asking, Task.Delay(RenewInterval));
         }
 
         ToolResult busy = await asking;
@@ -88,5 +91,6 @@ public sealed class OwnServerTests
         metadata: {name: colo-operator, namespace: colo-system}
         spec: {holderIdentity: operator-1, leaseDurationSeconds: {{leaseSeconds}},
           renewTime: "2024-05-01T12:{{second / 60:00}}:{{second % 60:00}}.000000Z"}
-        """);
+        """,
+        "--validate=false");
 }
