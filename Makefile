@@ -81,6 +81,8 @@ simulate: build ## Run 1,000 fixed and 50 random seeds of the fault simulator
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net10.0/Colo.EndToEnd.Tests \
+		-noColor -noLogo -class '*SigkillRoundsTests'
 
 scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)

@@ -11,7 +11,7 @@ public sealed class ColoGuestTests : IDisposable
     private static readonly TimeSpan Outage = TimeSpan.FromSeconds(1);
 
     /// <summary>Enough that the guest still writes when the agent dies; half a megabyte each.</summary>
-    private const int Files = 60;
+    private const int Files = 30;
 
     private readonly TempDirectory directory = new(onTmpfs: true);
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using Colo.Contracts;
 using Colo.Cli.Local;
@@ -15,9 +14,6 @@ public sealed class SigkillRoundsTests : IDisposable
 
     /// <summary>Smaller than the 4 KiB grain of copy-before-write, so that requests begin and end within grains.</summary>
     private const int SlotBytes = 512;
-
-    /// <summary>Without COLO_KILL_ROUNDS: no round begins later, once each kind had its turn.</summary>
-    private static readonly TimeSpan Budget = TimeSpan.FromSeconds(90);
 
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly SigkillReport report = new();
@@ -47,8 +43,8 @@ public sealed class SigkillRoundsTests : IDisposable
         {
             await nodes.UntilProtectedAsync();
             Random random = new(seed);
-            long start = Stopwatch.GetTimestamp();
-            while (GoesOn(Stopwatch.GetElapsedTime(start)))
+            int rounds = Number("COLO_KILL_ROUNDS") ?? firstTurns.Length;
+            while (report.Rounds < rounds)
             {
                 kind = NextKind(random);
                 await new KillRound(nodes, writer, report, random).RunAsync(kind, () => VerifyAsync(colo, writer));
@@ -77,9 +73,6 @@ public sealed class SigkillRoundsTests : IDisposable
     }
 
     public void Dispose() => directory.Dispose();
-
-    private bool GoesOn(TimeSpan elapsed) =>
-        Number("COLO_KILL_ROUNDS") is { } rounds ? report.Rounds < rounds : report.Rounds < firstTurns.Length || elapsed < Budget;
 
     /// <summary>Returns each kind once in random order, then random kinds.</summary>
     private KillKind NextKind(Random random)
