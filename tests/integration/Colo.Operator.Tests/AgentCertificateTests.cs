@@ -149,7 +149,11 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         }
         finally
         {
-            await Cluster.Admin.OutputAsync(["delete", "csr", "--ignore-not-found", .. names]);
+            // kubectl would send only five requests a second.
+            foreach (string name in names)
+            {
+                await Cluster.Server.SendAsync(HttpMethod.Delete, $"/apis/certificates.k8s.io/v1/certificatesigningrequests/{name}");
+            }
         }
     }
 

@@ -142,9 +142,9 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     private Task LeaderIsAsync(string identity) => Eventually.TrueAsync(
-        async () => (string?)(await Cluster.Admin.JsonAsync(
-            "get", "lease", "-n", Cluster.Namespace, "--field-selector=metadata.name=colo-operator"))
-            ["items"]!.AsArray().FirstOrDefault()?["spec"]?["holderIdentity"] == identity,
+        async () => (string?)(await Cluster.Server.SendAsync(
+            HttpMethod.Get, $"/apis/coordination.k8s.io/v1/namespaces/{Cluster.Namespace}/leases/colo-operator"))
+            .Body["spec"]?["holderIdentity"] == identity,
         $"{identity} leads");
 
     private static async Task<bool> ReadyAsync(OperatorProcess op)

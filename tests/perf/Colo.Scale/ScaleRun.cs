@@ -32,7 +32,8 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
 
     public async Task<ScaleResult> RunAsync()
     {
-        await using KubeApiServer api = await KubeApiServer.StartAsync();
+        await using KubeApiServer api = await KubeApiServer.StartAsync(
+            "--runtime-config=api/beta=true", "--enable-priority-and-fairness=true");
         (await api.Admin.RunAsync("apply", "--validate=false", "-k", Path.Combine(Built.Repository, "crds"))).EnsureSuccess();
         (await api.Admin.RunAsync("create", "namespace", SimulatedFleet.Namespace)).EnsureSuccess();
         (await api.Admin.RunAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s"))

@@ -11,5 +11,8 @@ public sealed record SkewedClock(string Offset)
     public IReadOnlyDictionary<string, string> Environment { get; } = new Dictionary<string, string>(StringComparer.Ordinal)
     {
         ["LD_PRELOAD"] = Library, ["FAKETIME"] = Offset, ["FAKETIME_DONT_FAKE_MONOTONIC"] = "1", ["DONT_FAKE_MONOTONIC"] = "1",
+
+        // With this workaround for older C libraries, every timed wait returns at once, and the runtime's threads spin.
+        ["FAKETIME_FORCE_MONOTONIC_FIX"] = "0",
     };
 }

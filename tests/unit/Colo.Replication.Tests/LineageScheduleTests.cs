@@ -230,7 +230,7 @@ public sealed class LineageScheduleTests
             {
                 byte[] content = new byte[4096];
                 (await primary.ReadAsync(slot * SlotStride, content.AsMemory())).ShouldBe(BlockStatus.Ok);
-                content.Distinct().Count().ShouldBe(1, $"slot {slot} is torn");
+                content.AsSpan().ContainsAnyExcept(content[0]).ShouldBeFalse($"slot {slot} is torn");
                 allowed[slot].ShouldContain(content[0], $"slot {slot}");
 
                 // A value must not change once it has been read.

@@ -275,6 +275,8 @@ public sealed class KubeApiServer : IAsyncDisposable
         "--authorization-mode=Node,RBAC",
         // This plugin would reject every pod, because no controller creates the `default` service accounts.
         "--disable-admission-plugins=ServiceAccount",
+        // This saves a third of the CPU time of a start. The chart needs policy/v1beta1 on this version.
+        "--runtime-config=api/beta=false,policy/v1beta1=true", "--enable-priority-and-fairness=false",
         "--allow-privileged=true",
         "--service-cluster-ip-range=10.96.0.0/16",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",

@@ -63,7 +63,7 @@ internal sealed class KubeProcess : IAsyncDisposable
                 throw new TimeoutException($"{program} is not ready after {Tool.DefaultTimeout}\n{LogTail}");
             }
 
-            await Task.Delay(50);
+            await Task.Delay(150);
         }
 
         return false;
