@@ -26,6 +26,11 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
         inner.StateChanged(next);
         Count($"state:{name} {state}->{next}");
         state = next;
+        if (next == ReplicationState.Running && !parts.Process.IsDead
+            && parts.Machine.Agent!.Volume.Secondary is { Replica.HoldsOlder: true })
+        {
+            parts.World.Checkpoints.Started(parts.Machine);
+        }
     }
 
     public void ServeStateChanged(ServeState next, string reason)

@@ -39,6 +39,12 @@ internal sealed class AncestryChecks(SimWorld world)
         }
 
         GenerationId from = announcement.IsEqual ? announcement.To : announcement.From;
+        if (announcement.IsEqual && target.Generations.Contains(files.Record.Base))
+        {
+            // After a switchover. CheckMap compares the disks.
+            target.Generations.UnionWith(source.Generations);
+        }
+
         if (isFull)
         {
             // Even an incomplete copy descends from its source.

@@ -12,6 +12,7 @@ namespace Colo.Simulation.Checks;
 internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 {
     private readonly Dictionary<string, (long Epoch, int[] Values)> last = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, int[]> atStart = new(StringComparer.Ordinal);
     private SimProcess? asker;
     private long askedAt = -1;
     private bool hasSwapped;
@@ -33,6 +34,7 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     {
         int[] values = Content.ValuesOf(machine.Medium!.Content);
         last[machine.Node] = (replica.Epoch, values);
+        atStart.Remove(machine.Node);
         hasSwapped = true;
         world.Forced.Closed(machine.Node);
         wrong = askedAt < 0
@@ -57,11 +59,19 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
         askedAt = -1;
     }
 
+    /// <summary>A secondary that is started for a resync keeps its current content. Only a forced failover may serve that.</summary>
+    public void Started(Machine machine) => atStart[machine.Node] = Content.ValuesOf(machine.Medium!.Content);
+
     public bool Has(Machine machine) => last.ContainsKey(machine.Node);
 
     /// <returns>The content that the guest must see.</returns>
     public IReadOnlyList<int> Promoted(Machine machine, int[]? values)
     {
+        if (machine.State is { } state && state.ForcedTerm == state.Spec.Term && atStart.Remove(machine.Node, out int[]? kept))
+        {
+            last[machine.Node] = (-1, kept);
+        }
+
         if (!last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint))
         {
             world.Violated(new("3 failover gives the last checkpoint", $"{machine.Node} is promoted without a checkpoint"));

@@ -34,6 +34,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
 
     public override async ValueTask<BlockStatus> FlushAsync()
     {
+        parts.Machine.BeforeRemoteFlush?.Invoke();
         long asked = parts.World.Registers.Tick();
         BlockStatus status = await base.FlushAsync();
         if (status == BlockStatus.Ok && !parts.Process.IsDead)

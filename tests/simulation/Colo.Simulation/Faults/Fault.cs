@@ -72,6 +72,12 @@ internal enum FaultKind
     /// <summary>A degraded primary cannot sync its dirty map when it shuts down.</summary>
     MapFailsAtStop,
 
+    /// <summary>The primary's disk fails both reads and writes while the secondary is out of date and attached.</summary>
+    DiskFailsDuringResync,
+
+    /// <summary>The primary loses unflushed writes. Its connection breaks just before it writes one of them back.</summary>
+    RecopyInterrupted,
+
     /// <summary>The whole file system is rolled back to an offline snapshot.</summary>
     DiskRolledBack,
 

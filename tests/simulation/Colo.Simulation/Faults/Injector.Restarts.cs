@@ -24,6 +24,8 @@ internal sealed partial class Injector
             FaultKind.RejoinSlow => RejoinSlowly(fault, primary),
             FaultKind.FormerPrimaryRestarted => RestartFormerPrimary(primary, secondary, guest),
             FaultKind.WritebackFailsOnSecondary => RecopyFromFailedDisk(primary, secondary, guest),
+            FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
+            FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest),
             _ => FailMapAtStop(primary, secondary, guest),
         };
     }
@@ -59,6 +61,39 @@ internal sealed partial class Injector
             }
         });
         return () => RestartAfterFailedFlush(secondary);
+    }
+
+    private Action FailDiskDuringResync(Machine primary, Machine secondary)
+    {
+        power.Kill(secondary);
+        Later(StepTime, () =>
+        {
+            (primary.Disk.ReadFails, primary.Disk.WriteFails) = (1, 1);
+            power.StartAgent(secondary);
+        });
+        Later(StepTime * 2, () => (primary.Disk.ReadFails, primary.Disk.WriteFails) = (0, 0));
+        return Nothing;
+    }
+
+    private Action InterruptRecopy(Machine primary, Machine secondary, Guest guest)
+    {
+        guest.WriteBurst();
+        Later(TimeSpan.FromMilliseconds(50), () =>
+        {
+            power.Kill(primary);
+            primary.Remount(dice);
+
+            // The guest is connected by the time the recopy starts.
+            primary.AnnouncementDelay = TimeSpan.FromMilliseconds(700);
+            primary.BeforeRemoteFlush = () =>
+            {
+                primary.BeforeRemoteFlush = null;
+                world.Network.Break(primary.Node, secondary.Node);
+                Later(TimeSpan.FromMilliseconds(5), guest.ReadBack);
+            };
+            power.StartAgent(primary);
+        });
+        return () => (primary.AnnouncementDelay, primary.BeforeRemoteFlush) = (TimeSpan.Zero, null);
     }
 
     private Action FailMapAtStop(Machine primary, Machine secondary, Guest guest)

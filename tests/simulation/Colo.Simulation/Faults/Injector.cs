@@ -69,7 +69,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Verifies.Heal(machine);
         RestartAfterFailedFlush(machine);
         machine.Disk.Clear();
-        machine.AnnouncementDelay = TimeSpan.Zero;
+        (machine.AnnouncementDelay, machine.BeforeRemoteFlush) = (TimeSpan.Zero, null);
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
@@ -281,6 +281,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.WritebackFails when world.Arbiter.Record is { } written:
                 return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
+                or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));
             case FaultKind.ReadsFail:

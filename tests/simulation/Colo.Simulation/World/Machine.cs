@@ -54,6 +54,8 @@ internal sealed class Machine(string node)
     /// <summary>Delays the answer to an announcement of this primary.</summary>
     public TimeSpan AnnouncementDelay { get; set; }
 
+    public Action? BeforeRemoteFlush { get; set; }
+
     public SimAgent? Agent { get; set; }
 
     public SimProcess? Process => Agent?.Process;
