@@ -25,6 +25,9 @@ public sealed class AgentEnvironment(
     ILoggerFactory logs,
     TimeProvider time) : IReplicaEnvironment
 {
+    /// <summary>Bounds the requests to a secondary that the peer timeout does not cover, such as the flushes of a resync.</summary>
+    private static readonly TimeSpan SlowestRequest = TimeSpan.FromSeconds(30);
+
     /// <summary>The limit for requests to a secondary: enough for a guest with 16 QEMU connections, plus a resync.</summary>
     private const int MaxInFlight = 320;
 
@@ -94,6 +97,7 @@ public sealed class AgentEnvironment(
                 }
                 : null,
             MaxInFlight = MaxInFlight,
+            RequestTimeout = Limits.PeerTimeout + SlowestRequest,
             PeerSilence = NbdListeners.PeerSilence(options),
             RequestCheckpoint = true,
             TimeProvider = time,

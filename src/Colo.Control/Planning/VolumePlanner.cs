@@ -185,7 +185,7 @@ public static class VolumePlanner
         return Act(
             VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
-            IfRefused = OpenAgain(input, diagnosis),
+            IfRefused = OpenAgain(input, diagnosis) ?? OpenSecondary(record, diagnosis),
         };
     }
 
@@ -197,10 +197,24 @@ public static class VolumePlanner
     {
         string reason = $"{diagnosis.Verdict.Reason}; no failover: "
             + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason;
-        return OpenAgain(input, diagnosis) is { } open
+        return (OpenAgain(input, diagnosis) ?? OpenSecondary(input.Record!, diagnosis)) is { } open
             ? Act(VolumeState.PrimaryLost, reason, open)
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
+
+    /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
+    private static VolumeAction? OpenSecondary(VolumeRecord record, VolumeDiagnosis diagnosis) => diagnosis.Secondary switch
+    {
+        _ when record.SecondaryState != SecondaryState.InSync => null,
+        not { Answers: true, PoolFailingFor: null } => null,
+        { State: ReplicaState.Absent or ReplicaState.Faulted }
+            when diagnosis.Verdict.Health is PrimaryHealth.Dead or PrimaryHealth.Faulted =>
+            new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true),
+        { State: ReplicaState.Prepared } ready
+            when ready.IsSecondaryOf(record.Term) && diagnosis.Primary is { Answers: true, Suspended: true } =>
+            new VolumeAction.StartSecondary(record.Secondary, record.Term),
+        _ => null,
+    };
 
     /// <summary>The secondary still acknowledges writes, but its disk is failing. Only a flush would report that.</summary>
     private static bool IsFailingInSync(

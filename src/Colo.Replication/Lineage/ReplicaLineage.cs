@@ -140,7 +140,7 @@ public sealed class ReplicaLineage
 
         IReadOnlyList<int> leftover = Activity.Hot();
         LineageRecord next = record with { Life = life };
-        if (leftover.Count > 0 && record.Attached)
+        if (leftover.Count + record.Suspects.Count > 0 && record.Attached)
         {
             next = next with
             {
@@ -443,7 +443,7 @@ internal enum AttachPlan
     /// <summary>The record says InSync and stays so, also during a recopy. No generation begins.</summary>
     Rejoin,
 
-    /// <summary>The caller knows that both are equal.</summary>
+    /// <summary>Both are known to be equal. A generation begins.</summary>
     Equal,
 
     Bitmap,

@@ -64,6 +64,12 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 
     public long RolledBackBytes { get; } = decision.RolledBackBytes(lineage?.RolledBack ?? []);
 
+    /// <summary>Completes when the resync of this attachment has ended, with or without success.</summary>
+    public TaskCompletionSource ResyncEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>A flush of the guest waits for the resync, so it is not throttled.</summary>
+    public bool IsUrgent { get; set; }
+
     public CancellationToken Stopped => stop.Token;
 
     public void Stop() => stop.Cancel();

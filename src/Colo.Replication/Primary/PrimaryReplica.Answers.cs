@@ -140,11 +140,11 @@ public sealed partial class PrimaryReplica
         {
             BlockRange piece = BlockRange.FromTo(offset, Math.Min(offset + PieceBytes, range.End));
             using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, CancellationToken.None);
-            if (outOfSync.LocalFailed?.IsAnySet(piece) == true || await local.ReadAsync(offset, buffer.Memory) != BlockStatus.Ok)
+            if (await local.ReadAsync(offset, buffer.Memory) is not BlockStatus.Ok and var read)
             {
-                // Only the secondary can have it.
-                RepairFailedWrite(piece);
-                continue;
+                // This marks the range for the next resync. It must not be read from the secondary, whose content may be out of date.
+                Degrade($"the primary disk can neither write nor read {piece}", read, ServeState.Replicating);
+                break;
             }
 
             BlockStatus sent = quorum.Remote is { } remote ? await remote.WriteAsync(offset, buffer.Memory) : BlockStatus.Shutdown;

@@ -86,6 +86,12 @@ public sealed partial class PrimaryReplica
         }
 
         Attachment added = new(link, decision, local.LengthBytes, lineage);
+        if (decision.Plan == AttachPlan.Equal && serve.State == ServeState.Waiting)
+        {
+            // End the map before the first write. A primary that crashes with a map would not recover writes from its secondary.
+            await EndMapAsync(added);
+        }
+
         await SwitchToReplicatingAsync(added, token);
         return added;
     }
@@ -98,7 +104,6 @@ public sealed partial class PrimaryReplica
         {
             // This must follow the switch to Replicating. Only from then on is every acknowledged write on both disks.
             await (lineage?.TryEndAsync(added.Number) ?? new(true));
-            Recovered();
             await RecordInSyncAtOnceAsync(added, token);
         }
         else

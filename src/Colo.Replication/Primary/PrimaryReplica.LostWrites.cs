@@ -31,7 +31,10 @@ public sealed partial class PrimaryReplica
 
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
-    private bool MayMissWrites => lineage is { Record.MayMissWrites: true } || HasFailedFlush;
+    /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>
+    private bool IsRecovering => lineage is { Record.MayMissWrites: true };
+
+    private bool MayMissWrites => IsRecovering || HasFailedFlush;
 
     private bool IsRecordedInSync => records.Current is { SecondaryState: SecondaryState.InSync };
 
@@ -39,8 +42,14 @@ public sealed partial class PrimaryReplica
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<BlockStatus> FlushAsync(GuestConnection guest)
     {
+        bool wasRecovering = IsRecovering;
         BlockStatus status = await FlushDisksAsync(guest);
-        if (status == BlockStatus.Ok && hasEarlierLoss && Attached is not { Mode: AttachMode.Recopy or AttachMode.None })
+        if (status == BlockStatus.Ok && wasRecovering)
+        {
+            status = await FlushAfterRecopyAsync(guest);
+        }
+
+        if (status == BlockStatus.Ok && hasEarlierLoss)
         {
             status = BlockStatus.IoError;
             errors.Report(ReplicationError.PrimaryDisk, status, "the disk failed a flush, and no other copy had the unflushed writes");
@@ -53,6 +62,19 @@ public sealed partial class PrimaryReplica
         }
 
         return status;
+    }
+
+    /// <summary>A flushed write must survive the loss of either copy. So a flush waits until this disk has the lost writes again.</summary>
+    private async Task<BlockStatus> FlushAfterRecopyAsync(GuestConnection guest)
+    {
+        if (Attached is { Mode: AttachMode.Recopy } secondary)
+        {
+            secondary.IsUrgent = true;
+            await guest.WaitAsync(secondary.ResyncEnded.Task);
+        }
+
+        BlockStatus status = await FlushDisksAsync(guest);
+        return status == BlockStatus.Ok && IsRecovering ? BlockStatus.IoError : status;
     }
 
     private void NoteGuestWrite()
@@ -68,7 +90,10 @@ public sealed partial class PrimaryReplica
     private void Recovered()
     {
         mayReopen = true;
-        ForgetEarlierLoss();
+        if (IsRecovering)
+        {
+            ForgetEarlierLoss();
+        }
     }
 
     private void ForgetEarlierLoss()

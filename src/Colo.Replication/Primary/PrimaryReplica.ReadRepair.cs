@@ -16,6 +16,12 @@ public sealed partial class PrimaryReplica
     private readonly RequestGate repairWrites = new();
     private int isRepairing;
 
+    /// <summary>The only way to read content from the secondary. Null unless it has every acknowledged write.</summary>
+    private IReplicationLink? CompleteSecondary =>
+        serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsReadable || IsRecordedInSync)
+            ? secondary.Link
+            : null;
+
     /// <summary>
     /// The local disk has failed a flush, and the secondary is in sync. No repair helps until the disk is reopened. So the guest reads
     /// everything from the secondary, which stays InSync for the failover.
@@ -48,7 +54,7 @@ public sealed partial class PrimaryReplica
     private async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
     {
         // After a failed writeback the secondary returns older content, and only a flush reveals that.
-        BlockStatus flushed = quorum.Remote is { } remote ? await FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
+        BlockStatus flushed = CompleteSecondary is { } remote ? await FlushSecondaryAsync(remote) : BlockStatus.Shutdown;
         if (flushed != BlockStatus.Ok)
         {
             ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
@@ -138,7 +144,7 @@ public sealed partial class PrimaryReplica
                 return true;
             }
 
-            if (quorum.Remote is not { } remote
+            if (CompleteSecondary is not { } remote
                 || await remote.ReadAsync(piece.Offset, buffer.Memory) != BlockStatus.Ok
                 || !await WriteBackAsync(piece.Offset, buffer.Memory))
             {

@@ -186,9 +186,9 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            if (OnlySecondaryIsComplete)
+            if (OnlySecondaryIsComplete || (state != ServeState.Degraded && outOfSync.LocalFailed?.IsAnySet(range) == true))
             {
-                IReplicationLink? link = state == ServeState.Replicating ? quorum.Remote : null;
+                IReplicationLink? link = CompleteSecondary;
                 BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
                 if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
                 {
@@ -197,15 +197,6 @@ public sealed partial class PrimaryReplica
 
                 await guest.WaitAsync(changed);
                 continue;
-            }
-
-            if (state == ServeState.Replicating
-                && outOfSync.LocalFailed is { } bitmap
-                && bitmap.IsAnySet(range)
-                && quorum.Remote is { } remote
-                && await remote.ReadAsync(offsetBytes, destination) == BlockStatus.Ok)
-            {
-                return BlockStatus.Ok;
             }
 
             BlockStatus status = await local.ReadAsync(offsetBytes, destination);
@@ -226,10 +217,7 @@ public sealed partial class PrimaryReplica
         await gate.EnterAsync();
         try
         {
-            if (serve.State != ServeState.Replicating
-                || Attached is not { IsReadable: true }
-                || quorum.Remote is not { } remote
-                || await remote.ReadAsync(offsetBytes, destination) != BlockStatus.Ok)
+            if (CompleteSecondary is not { } remote || await remote.ReadAsync(offsetBytes, destination) != BlockStatus.Ok)
             {
                 return localStatus;
             }

@@ -36,7 +36,7 @@ public sealed partial class PrimaryReplica
                 return new(requested, AttachPlan.Full, peer);
             default:
                 ResyncDecision decision = ByLineage(link, peer, waits && isItsSecondary);
-                return requested == AttachMode.Auto || decision.Plan == AttachPlan.Rejoin
+                return requested == AttachMode.Auto || decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
                     ? decision
                     : throw new ReplicationException(
                         ReplicationFault.NeedsResync,
@@ -79,11 +79,19 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
 
+            // After a switchover. The record stays InSync, so the former primary can take over again at any moment.
+            LineageVerdict.FromBitmap when isRecordedInSync && IsUnchangedSinceBase(peer) => new(AttachMode.None, AttachPlan.Equal, peer),
+
             // A map that starts at this attach would miss degraded writes that are running now.
             _ when own.Base.IsNone && serve.State != ServeState.Waiting => new(AttachMode.Full, AttachPlan.Full, peer),
             _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
         };
     }
+
+    private bool IsUnchangedSinceBase(LineageReport peer) =>
+        lineage is { DirtyBytes: 0, Record: { ServedAlone: false, AtRisk.Count: 0 } own }
+        && peer is { Dirty: null or { CountSet: 0 }, Record: { MayMissWrites: false, ServedAlone: false, Target.IsNone: true } }
+        && peer.Record.Current == own.Base;
 
     private static ReplicationException Refused(string message) => new(ReplicationFault.WrongState, message);
 
@@ -166,9 +174,10 @@ public sealed partial class PrimaryReplica
         {
             outOfSync.InDoubt = null;
 
-            // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
+            // Ranges that this disk could not write are still only on the secondary. The recopy ends when read repair has stored them.
             if (outOfSync.LocalFailed is { CountSet: > 0 })
             {
+                tasks.Own(FinishAfterRepairAsync(secondary));
                 return true;
             }
 
@@ -198,6 +207,17 @@ public sealed partial class PrimaryReplica
         {
             calls.Release();
         }
+    }
+
+    private async Task FinishAfterRepairAsync(Attachment secondary)
+    {
+        while (outOfSync.LocalFailed is { CountSet: > 0 })
+        {
+            await Task.Delay(RepairInterval, time, secondary.Stopped);
+        }
+
+        secondary.Stopped.ThrowIfCancellationRequested();
+        await FinishResyncAsync(secondary);
     }
 
     /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>

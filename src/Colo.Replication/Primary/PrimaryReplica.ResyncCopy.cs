@@ -108,6 +108,7 @@ public sealed partial class PrimaryReplica
             }
 
             Publish(completed ? ResyncState.Completed : ResyncState.Interrupted);
+            attachment.ResyncEnded.TrySetResult();
         }
 
         /// <summary>Makes one range equal on both sides, under its in-flight lock.</summary>
@@ -158,7 +159,11 @@ public sealed partial class PrimaryReplica
 
                 Publish(ResyncState.Copying);
                 await SettleAsync(chunk);
-                await throttle.PauseAsync(Interlocked.Exchange(ref unthrottledBytes, 0), time.GetElapsedTime(began), attachment.Stopped);
+                if (!attachment.IsUrgent)
+                {
+                    long bytes = Interlocked.Exchange(ref unthrottledBytes, 0);
+                    await throttle.PauseAsync(bytes, time.GetElapsedTime(began), attachment.Stopped);
+                }
             }
         }
 
@@ -242,6 +247,7 @@ public sealed partial class PrimaryReplica
                     if (!isEqual && !await primary.WriteBackAsync(piece.Offset, theirs))
                     {
                         primary.RepairFailedWrite(piece);
+                        return primary.serve.State == ServeState.Replicating;
                     }
 
                     return true;

@@ -131,9 +131,15 @@ public sealed partial class PrimaryReplica
 
     private async Task PollRecordAsync()
     {
+        bool wasInSync = IsRecordedInSync;
         if (await records.PollAsync(tasks.Closing) == RecordOutcome.Superseded)
         {
             Fence($"the record names {records.Primary}");
+        }
+        else if (wasInSync && !IsRecordedInSync)
+        {
+            // The record was edited or rebuilt. Only a new attach records InSync again.
+            Degrade("the record no longer says InSync", BlockStatus.Ok, ServeState.Replicating);
         }
     }
 

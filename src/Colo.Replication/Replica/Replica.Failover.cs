@@ -18,6 +18,11 @@ public sealed partial class Replica
         }
 
         RequireTerm(term, mayRaise: true);
+        if (recoveryPoint == RecoveryPoint.LastCheckpoint && secondary is { } buffered)
+        {
+            await buffered.Replica.CheckBuffersAsync();
+        }
+
         string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss) ?? (acceptDataLoss ? null : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
@@ -71,7 +76,13 @@ public sealed partial class Replica
         }
 
         long start = environment.Time.GetTimestamp();
-        await metadata.UpdateAsync(s => s with { Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false });
+        await metadata.UpdateAsync(s => s with
+        {
+            Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
+
+            // A resync since the loss has repaired it.
+            HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
+        });
         try
         {
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);

@@ -25,7 +25,7 @@ public sealed partial class Replica
         {
             Clean = false,
             BootId = boot,
-            HasUnreportedLoss = isLossUnreported && s.Spec.Role == Role.Primary,
+            HasUnreportedLoss = isLossUnreported,
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
         });
         (lostWrites, hasUnreportedLoss) = (false, null);

@@ -9,9 +9,13 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
     /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
     private static readonly TimeSpan UpdateTimeout = TimeSpan.FromSeconds(1);
 
+    /// <summary>Longer than the pause between two attempts to change the record.</summary>
+    private static readonly TimeSpan ProbeValidFor = TimeSpan.FromSeconds(3);
+
     private readonly SemaphoreSlim gate = new(1, 1);
     private volatile StoredReplica? current;
     private volatile Task pendingUpdate = Task.CompletedTask;
+    private Task<long>? probe;
 
     /// <summary>Null until the state has been read or created.</summary>
     public StoredReplica? Known => current;
@@ -45,7 +49,7 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
 
     /// <summary>Like <see cref="UpdateAsync"/>, for a caller that must not wait for a hung disk.</summary>
     /// <returns>False if the change is not stored, or not yet.</returns>
-    public async Task<bool> TryUpdateAsync(Func<StoredReplica, StoredReplica> change, bool always = false)
+    public async Task<bool> TryUpdateAsync(Func<StoredReplica, StoredReplica> change)
     {
         try
         {
@@ -56,13 +60,28 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
                 return false;
             }
 
-            pendingUpdate = UpdateAsync(change, always);
+            pendingUpdate = UpdateAsync(change);
             await pendingUpdate.WaitAsync(UpdateTimeout, time);
             return true;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
         {
             return false;
+        }
+    }
+
+    /// <summary>Rewrites the state. A write that takes too long counts for the next call, so that a slow disk passes in the end.</summary>
+    public async Task<bool> IsWritableAsync()
+    {
+        Task<long> written = probe ??= ProbeAsync();
+        await ((Task)written).WaitAsync(UpdateTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        probe = written.IsCompleted ? null : written;
+        return written.IsCompletedSuccessfully && time.GetElapsedTime(await written) < ProbeValidFor;
+
+        async Task<long> ProbeAsync()
+        {
+            await UpdateAsync(known => known, always: true);
+            return time.GetTimestamp();
         }
     }
 

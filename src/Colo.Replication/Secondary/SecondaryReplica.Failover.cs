@@ -16,7 +16,11 @@ public sealed partial class SecondaryReplica
     private static readonly TimeSpan FirstCommitPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestCommitPause = TimeSpan.FromSeconds(30);
 
+    /// <summary>Longer than the control plane takes from its check to the promotion.</summary>
+    private static readonly TimeSpan KeepCheckpointFor = TimeSpan.FromMinutes(1);
+
     private readonly Func<Task> storeCommitted;
+    private long? checkedAt;
     private FailoverCommit? failoverCommit;
 
     /// <summary>The guest's disk after Stop(failover). Earlier requests fail with Shutdown. Disposing it does nothing.</summary>
@@ -58,6 +62,37 @@ public sealed partial class SecondaryReplica
     /// </summary>
     public void EndCommit(TimeSpan after) => closing.CancelAfter(after);
 
+    /// <summary>Prepares a failover to the last checkpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
+    public async Task CheckBuffersAsync()
+    {
+        checkedAt = time.GetTimestamp();
+        await gate.EnterAsync();
+        try
+        {
+            await DropCheckpointIfLostAsync();
+        }
+        finally
+        {
+            gate.Exit();
+        }
+    }
+
+    private bool ExpectsFailover => checkedAt is { } at && time.GetElapsedTime(at) < KeepCheckpointFor;
+
+    /// <summary>Buffers on a disk return wrong data after a failed writeback, and only a flush reveals that.</summary>
+    private async Task DropCheckpointIfLostAsync()
+    {
+        if (serving == Serving.Replicating && HoldsCheckpoint
+            && (await buffers!.Hidden.FlushAsync() != BlockStatus.Ok || await buffers.Active.FlushAsync() != BlockStatus.Ok))
+        {
+            errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
+            await TryDropCheckpointAsync();
+
+            // Also if that was not stored, because the next flush would succeed.
+            HoldsCheckpoint = false;
+        }
+    }
+
     private async ValueTask StopHeldAsync(Term term, bool failover, RecoveryPoint recoveryPoint)
     {
         bool commits = failover && recoveryPoint == RecoveryPoint.LastCheckpoint;
@@ -72,6 +107,11 @@ public sealed partial class SecondaryReplica
 
         // Drain first, because a write in flight may still drop the checkpoint.
         await gate.DrainAsync();
+        if (commits)
+        {
+            await DropCheckpointIfLostAsync();
+        }
+
         if (PromotionRefusal(commits) is { } refusal)
         {
             throw new ReplicationException(ReplicationFault.WrongState, refusal);

@@ -111,6 +111,11 @@ internal sealed class ArbiterClient(
             if (IsOurs(record))
             {
                 await RevertFalseInSyncAsync(record, token);
+                if (current is { SecondaryState: SecondaryState.InSync } && record.SecondaryState != SecondaryState.InSync)
+                {
+                    Remember(record);
+                }
+
                 return RecordOutcome.Recorded;
             }
 

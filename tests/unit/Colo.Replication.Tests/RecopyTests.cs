@@ -51,6 +51,72 @@ public sealed class RecopyTests
         pair.A.Primary.ServeState.ShouldBe(ServeState.Replicating);
     }
 
+    [Fact]
+    public async Task A_power_loss_before_the_recopy_is_recognized_although_the_activity_log_is_empty()
+    {
+        await using LineagePair pair = await RestartedAndLostWriteAsync();
+
+        pair.A.Lineage.Record.MayMissWrites.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task A_flush_succeeds_only_when_the_lost_writes_are_on_both_disks_again()
+    {
+        await using LineagePair pair = await RestartedAndLostWriteAsync();
+        TaskCompletionSource read = new();
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Rejoin, link => link.Gate = (op, _) => op == "read" ? read.Task : Task.CompletedTask);
+
+        Task<BlockStatus> flush = pair.A.Primary.OpenClient().FlushAsync().AsTask();
+        await pair.A.Primary.FlushAsync();
+        flush.IsCompleted.ShouldBeFalse();
+
+        read.SetResult();
+        (await flush).ShouldBe(BlockStatus.Ok);
+        pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
+    }
+
+    [Fact]
+    public async Task A_lost_block_is_not_read_locally_after_its_copy_was_interrupted()
+    {
+        await using LineagePair pair = await RestartedAndLostWriteAsync();
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Rejoin, link => link.Fault = (op, _) => op == "flush" ? BlockStatus.Shutdown : BlockStatus.Ok);
+        await pair.A.Primary.ResyncCompletion;
+
+        Task<BlockStatus> read = pair.A.Primary.ReadAsync(0, new byte[4096]).AsTask();
+        pair.Arbiter.TryPromoteSecondary().ShouldBeTrue();
+
+        (await read).ShouldBe(BlockStatus.Shutdown);
+    }
+
+    [Fact]
+    public async Task Nothing_is_read_from_a_secondary_under_resync_when_the_local_disk_fails()
+    {
+        const long Offset = 32 << 20;
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.DetachSecondaryAsync(new(1));
+        await pair.A.Primary.WriteAsync(Offset, 4096, 0x41);
+        pair.A.Disk.Fault = (op, _) => op is "read" or "write" ? BlockStatus.IoError : BlockStatus.Ok;
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
+
+        (await pair.A.Primary.WriteAsync(Offset, new byte[512])).ShouldBe(BlockStatus.IoError);
+        pair.A.Disk.Fault = null;
+
+        await pair.A.Primary.ShouldHoldAsync(Offset + 512, 512, 0x41);
+        await pair.SyncAsync(pair.A, pair.B);
+        pair.B.Disk.Content.ShouldHold(Offset, 4096, 0x41);
+    }
+
+    private static async Task<LineagePair> RestartedAndLostWriteAsync()
+    {
+        LineagePair pair = await RestartedAfterWriteAsync();
+        await pair.KillAsync(pair.A, withMachine: true);
+        pair.A.Disk.Content[..4096].Clear();
+        await pair.OpenPrimaryAsync(pair.A);
+        return pair;
+    }
+
     private static async Task<LineagePair> RestartedAfterWriteAsync()
     {
         LineagePair pair = await LineagePair.RunningAsync();

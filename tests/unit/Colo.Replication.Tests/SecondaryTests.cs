@@ -406,6 +406,18 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task A_checkpoint_whose_buffer_failed_a_flush_is_never_served()
+    {
+        await using Pair pair = await Pair.RunningAsync();
+        pair.Epochs.Hidden.Fault = (op, _) => op == "flush" ? BlockStatus.IoError : BlockStatus.Ok;
+        await pair.Secondary.CheckBuffersAsync();
+        pair.Epochs.Hidden.Fault = null;
+
+        await Should.ThrowAsync<ReplicationException>(
+            async () => await pair.Secondary.StopAsync(new(2), failover: true, RecoveryPoint.LastCheckpoint));
+    }
+
+    [Fact]
     public async Task A_flush_after_a_failover_waits_until_the_end_of_the_commit_is_stored()
     {
         await using Pair pair = await Pair.RunningAsync();

@@ -13,6 +13,9 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 {
     private const string GenerationPrefix = "generation ";
 
+    /// <summary>For the lineage and checksums. A restarted primary's guest waits this long if the secondary's disk hangs.</summary>
+    private static readonly TimeSpan SideRequestTimeout = TimeSpan.FromSeconds(10);
+
     private readonly NbdClientDevice device;
     private readonly QmpSecondary? qmp;
     private readonly Func<string, CancellationToken, Task<NbdClientDevice>>? connectWithSuffix;
@@ -63,7 +66,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
                 await NbdClient.ConnectAsync(optionsFor(export), token),
                 peer.Node,
                 qmp,
-                isAgent ? (suffix, limit) => NbdClient.ConnectAsync(optionsFor(export + suffix), limit) : null);
+                isAgent ? ConnectWithSuffixAsync : null);
         }
         catch (NbdClientException e)
         {
@@ -77,6 +80,9 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
                 e.Message,
                 e);
         }
+
+        Task<NbdClientDevice> ConnectWithSuffixAsync(string suffix, CancellationToken limit) =>
+            NbdClient.ConnectAsync(optionsFor(export + suffix) with { RequestTimeout = SideRequestTimeout }, limit);
     }
 
     public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>

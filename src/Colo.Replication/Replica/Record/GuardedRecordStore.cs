@@ -28,7 +28,7 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         {
             // A primary may mark its secondary as stale only if its own disk is writable. While this disk hangs or fails, the record stays
             // unchanged, so that the secondary can take over.
-            if (!await metadata.TryUpdateAsync(known => known, always: true))
+            if (!await metadata.IsWritableAsync())
             {
                 return await ReadAsync(token) is { } latest && latest != expected
                     ? new RecordChange(Done: false, latest)

@@ -59,7 +59,6 @@ public sealed class SecondaryRole
 
     public ValueTask<BlockStatus> FlushDiskAsync() => disk.FlushAsync();
 
-    /// <summary>For the simulator's checks.</summary>
     internal SecondaryReplica Replica => replica;
 
     public VolumeCounters Counters =>

@@ -53,6 +53,24 @@ public sealed class MissingReplicaTests
     }
 
     [Fact]
+    public void A_secondary_whose_pool_was_mounted_late_is_opened_so_that_it_can_take_over()
+    {
+        VolumeAction open = new VolumeAction.PrepareSecondary("node-b", 1, "node-a", MustExist: true);
+
+        Given.Plan(Initialized, Given.Silent("node-a", 60), Given.Empty("node-b")).IfRefused.ShouldBe(open);
+        Given.Plan(Initialized, Given.Silent("node-a", 60), Survivor with { State = ReplicaState.Faulted }).Actions.ShouldBe([open]);
+    }
+
+    [Fact]
+    public void A_rebooted_secondary_is_started_for_a_primary_that_waits_to_recover_writes()
+    {
+        ObservedReplica waiting = Given.Primary(1, ReplicaState.Faulted) with { Connected = false, Suspended = true };
+
+        Given.Plan(Initialized, waiting, Survivor with { State = ReplicaState.Prepared }, Given.Spec(FailoverMode.Manual)).Actions
+            .ShouldBe([new VolumeAction.StartSecondary("node-b", 1)]);
+    }
+
+    [Fact]
     public void A_new_volume_has_no_replica_to_miss()
     {
         VolumeRecord created = Initialized with { Initialized = false, SecondaryState = SecondaryState.Syncing };
