@@ -29,64 +29,84 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
     }
 
+    /// <summary>Two faults share a cluster. Four would reach the limit on a volume's Events.</summary>
     [Theory]
-    [InlineData("foreign", "is not signed by a trusted CA")]
-    [InlineData("expired", "not now")]
-    [InlineData("another node", "its certificate is for other.colo-agent, but must be for")]
-    [InlineData("operator", "its certificate is for colo-operator, but must be for")]
-    public async Task An_agents_bad_certificate_is_named_and_costs_no_write(string fault, string words)
+    [InlineData("foreign", "another node")]
+    [InlineData("expired", "operator")]
+    public async Task An_agents_bad_certificate_is_named_and_costs_no_write(params string[] names)
     {
+        (string Fault, string Words)[] faults =
+        [
+            ("foreign", "is not signed by a trusted CA"),
+            ("expired", "not now"),
+            ("another node", "its certificate is for other.colo-agent, but must be for"),
+            ("operator", "its certificate is for colo-operator, but must be for"),
+        ];
         StartSecureOperator();
         (_, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(50, "a guest writes");
 
-        AgentUnderTest agent = Cluster.Agents[secondary];
-        await agent.KillAsync();
-        await (fault == "foreign" ? foreign : authority).MountAsync(
-            SecretOf(secondary),
-            fault switch { "another node" => "other.colo-agent", "operator" => TestAuthority.OperatorName, _ => $"{secondary}.colo-agent" },
-            expired: fault == "expired");
-        agent.Launch();
-        await ToldAsync(secondary, words);
-        await Cluster.EventAsync("v", "AgentUnreachable");
-        await guest.WaitForWritesAsync(50, "the guest goes on at its primary");
+        foreach ((string fault, string words) in names.Select(name => faults.Single(f => f.Fault == name)))
+        {
+            int events = await UnreachableEventsAsync();
+            AgentUnderTest agent = Cluster.Agents[secondary];
+            await agent.KillAsync();
+            await (fault == "foreign" ? foreign : authority).MountAsync(
+                SecretOf(secondary),
+                fault switch
+                {
+                    "another node" => "other.colo-agent",
+                    "operator" => TestAuthority.OperatorName,
+                    _ => $"{secondary}.colo-agent",
+                },
+                expired: fault == "expired");
+            agent.Launch();
+            await ToldAsync(secondary, words);
+            await Eventually.TrueAsync(async () => await UnreachableEventsAsync() > events, $"{fault}: a new Event reports it");
+            await guest.WaitForWritesAsync(50, "the guest goes on at its primary");
 
-        await authority.MountAsync(SecretOf(secondary), $"{secondary}.colo-agent");
-        await Cluster.PhaseAsync("v", "Protected");
-        await guest.WaitForWritesAsync(50, "and with two copies again");
-        (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
-        await guest.VerifyAsync();
+            await authority.MountAsync(SecretOf(secondary), $"{secondary}.colo-agent");
+            await ProtectedAgainAsync();
+            await guest.WaitForWritesAsync(50, "and with two copies again");
+            (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
+            await guest.VerifyAsync();
+            guest.Resume();
+        }
     }
 
-    [Theory]
-    [InlineData("foreign", "is not signed by a trusted CA")]
-    [InlineData("expired", "this program's own certificate (CN=colo-operator) is valid from")]
-    [InlineData("agent", "must be for colo-operator")]
-    public async Task The_operators_bad_certificate_is_named_and_costs_no_write(string fault, string words)
+    [Fact]
+    public async Task The_operators_bad_certificate_is_named_and_costs_no_write()
     {
-        OperatorProcess first = StartSecureOperator();
+        (string Fault, string Words)[] faults =
+        [
+            ("foreign", "is not signed by a trusted CA"),
+            ("expired", "this program's own certificate (CN=colo-operator) is valid from"),
+            ("agent", "must be for colo-operator"),
+        ];
+        OperatorProcess running = StartSecureOperator();
         (string primary, _) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(50, "a guest writes");
 
-        await first.KillAsync();
-        await (fault == "foreign" ? foreign : authority).MountAsync(
-            SecretOf("operator"), fault == "agent" ? $"{primary}.colo-agent" : TestAuthority.OperatorName, expired: fault == "expired");
-        StartSecureOperator();
-        await ToldAsync(primary, words);
-        await Cluster.EventAsync("v", "AgentUnreachable");
-        await guest.WaitForWritesAsync(50, "the guest does not notice");
+        foreach ((string fault, string words) in faults)
+        {
+            int events = await UnreachableEventsAsync();
+            await running.KillAsync();
+            await (fault == "foreign" ? foreign : authority).MountAsync(
+                SecretOf("operator"), fault == "agent" ? $"{primary}.colo-agent" : TestAuthority.OperatorName, expired: fault == "expired");
+            running = StartSecureOperator();
+            await ToldAsync(primary, words);
+            await Eventually.TrueAsync(async () => await UnreachableEventsAsync() > events, $"{fault}: a new Event reports it");
+            await guest.WaitForWritesAsync(50, "the guest does not notice");
 
-        await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
-        await Cluster.PhaseAsync("v", "Protected");
-        await Eventually.TrueAsync(
-            async () => await Cluster.ConditionAsync("v", "Protected") == "True"
-                && await Cluster.ConditionAsync("v", "Protected", "reason") != "AgentUnreachable",
-            "the condition holds again");
-        (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
-        (await Cluster.EventsAsync("v")).ShouldNotContain("FailedOver");
-        await guest.VerifyAsync();
+            await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
+            await ProtectedAgainAsync();
+            (await Cluster.StatusAsync("v", "term")).ShouldBe("1");
+            (await Cluster.EventsAsync("v")).ShouldNotContain("FailedOver");
+            await guest.VerifyAsync();
+            guest.Resume();
+        }
     }
 
     public override async ValueTask DisposeAsync()
@@ -96,6 +116,22 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         foreign.Dispose();
         directory.Dispose();
         GC.SuppressFinalize(this);
+    }
+
+    private async Task ProtectedAgainAsync()
+    {
+        await Cluster.PhaseAsync("v", "Protected");
+        await Eventually.TrueAsync(
+            async () => await Cluster.ConditionAsync("v", "Protected") == "True"
+                && await Cluster.ConditionAsync("v", "Protected", "reason") != "AgentUnreachable",
+            "the condition holds again");
+    }
+
+    private async Task<int> UnreachableEventsAsync()
+    {
+        KubeAnswer events = await Cluster.Server.SendAsync(
+            HttpMethod.Get, $"/api/v1/namespaces/{Cluster.Namespace}/events?fieldSelector=reason%3DAgentUnreachable");
+        return events.Body["items"]!.AsArray().Sum(e => (int)e!["count"]!);
     }
 
     private string SecretOf(string who) => directory.File(who);

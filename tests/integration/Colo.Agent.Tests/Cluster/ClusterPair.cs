@@ -51,7 +51,7 @@ public sealed class ClusterPair : IAsyncDisposable
 
     public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
     {
-        await VolumeObjects.DefineAsync(server.Admin);
+        await server.InstallCrdAsync();
         (await server.Admin.RunWithInputAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "apply", "-f", "-"))
             .EnsureSuccess();
         ClusterPair pair = new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };

@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Testing.Kube;
-using Colo.Testing.Local;
 using k8s;
 
 namespace Colo.Agent.Tests.Cluster;
@@ -9,14 +8,6 @@ namespace Colo.Agent.Tests.Cluster;
 /// <summary>ReplicatedVolumes on a real API server, as a person (kubectl) and as a program (a client) see them.</summary>
 internal static class VolumeObjects
 {
-    /// <summary>The type as it is shipped.</summary>
-    public static async Task DefineAsync(Kubectl kubectl)
-    {
-        await kubectl.OutputAsync(
-            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
-        await kubectl.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
-    }
-
     /// <returns>Its uid.</returns>
     public static async Task<string> CreateAsync(Kubectl kubectl, string @namespace, string name)
     {
@@ -27,7 +18,7 @@ internal static class VolumeObjects
             metadata: {name: {{name}}, namespace: {{@namespace}}}
             spec: {size: 16Mi}
             """;
-        (await kubectl.RunWithInputAsync(manifest, "create", "-f", "-")).EnsureSuccess();
+        (await kubectl.RunWithInputAsync(manifest, "create", "--validate=false", "-f", "-")).EnsureSuccess();
         return (string)(await GetAsync(kubectl, @namespace, name))["metadata"]!["uid"]!;
     }
 

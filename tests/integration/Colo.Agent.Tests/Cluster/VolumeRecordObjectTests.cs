@@ -21,7 +21,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
 
     public async ValueTask InitializeAsync()
     {
-        await VolumeObjects.DefineAsync(kube.Admin);
+        await kube.Server.InstallCrdAsync();
         @namespace = await kube.NewNamespaceAsync();
         uid = await VolumeObjects.CreateAsync(kube.Admin, @namespace, Name);
         client = VolumeObjects.Client(kube.Server.AdminKubeconfig);
@@ -203,7 +203,7 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     public async Task A_request_fails_in_time_if_the_API_server_is_down_frozen_or_starting()
     {
         await using KubeApiServer own = await KubeApiServer.StartAsync();
-        await VolumeObjects.DefineAsync(own.Admin);
+        await own.InstallCrdAsync();
         string id = await VolumeObjects.CreateAsync(own.Admin, "default", Name);
         using k8s.Kubernetes patient = VolumeObjects.Client(own.AdminKubeconfig);
         VolumeRecordObject there = VolumeObjects.Store(patient, "default", Name, id);
