@@ -3,7 +3,7 @@
 #   CONFIGURATION=Debug       default: Release
 #   TESTS='unit Colo.Cli.Tests'   test: only these folders of tests/, or these projects
 #   FILTER='*Checkpoint*'     test: only these methods
-#   JOBS=3                    test: number of projects that run at the same time
+#   JOBS=4                    test: number of projects that run at the same time
 #   SEEDS=1000 SEED_FIRST=1   simulate
 #   POINTS=2000               powercut: random power cuts for each recording
 #   FUZZ_SECONDS=60           fuzz
@@ -21,7 +21,7 @@ CONFIGURATION ?= Release
 TESTS ?=
 FILTER ?=
 SCENARIO ?=
-JOBS ?= 3
+JOBS ?= 4
 BENCH ?= --quick
 FUZZ_SECONDS ?= 60
 SCALE ?=
@@ -54,8 +54,8 @@ test: deps build ## Run the unit, integration and simulation tests
 
 verify: faults simulate powercut fuzz chaos e2e ## Long runs: faults, simulate, powercut, fuzz, chaos, e2e (root)
 
-faults: deps build ## Short runs of power cuts, fuzzing and chaos
-	@TESTS=faults eng/test.sh
+faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
+	@TESTS=faults JOBS=3 eng/test.sh
 
 e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 configuration=${CONFIGURATION:-Release}
-jobs=${JOBS:-3}
+jobs=${JOBS:-4}
 filter=${FILTER:-}
 results=artifacts/test
 # The tests start about a thousand processes that live for seconds. These settings save the CPU time that their runtimes would spend
@@ -19,12 +19,13 @@ limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=2700 repeat_seconds=300
 # These start first, so that none of them runs alone at the end.
-readonly slowest=(Colo.Operator.Tests Colo.Agent.Tests Colo.Simulation.Tests Colo.Kubectl.Tests Colo.Cli.Tests Colo.EndToEnd.Tests)
+readonly slowest=(Colo.{Operator,Agent,Control,Simulation,Cli,EndToEnd,Kubernetes,Kubectl}.Tests)
 
 select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
+    [[ $name != faults ]] || selected+=(Colo.Simulation.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -44,6 +45,11 @@ run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
   [[ -n $filter ]] && arguments=(-method "$filter")
+  # The simulator's long run belongs to `make faults`.
+  [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- Run=faults)
+  [[ ${TESTS:-} != faults || $name != Colo.Simulation.Tests ]] || arguments+=(-trait Run=faults)
+  # Its tests mostly wait for leases and heartbeats. With one test for each of two cores, it would end long after the others.
+  [[ $name != Colo.Operator.Tests ]] || arguments+=(-maxThreads 1.5x)
   rm -f "$results/$name".{json,log,sum}
   timeout --kill-after=10 "$limit" "$(executable_of "$name")" -noColor -noLogo -result-ctrf "$results/$name.json" "${arguments[@]}" \
     >"$results/$name.log" 2>&1 </dev/null || code=$?

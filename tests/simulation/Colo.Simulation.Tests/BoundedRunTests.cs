@@ -39,13 +39,15 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
     ];
 
-    private static readonly Lazy<Task<ToolResult>> AllSeeds =
-        new(() => Simulator.RunAsync("--seeds", Seeds.ToString(CultureInfo.InvariantCulture), "--each", "--coverage"));
+    private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "25", "--each"));
 
     [Fact]
+    public async Task The_first_seeds_keep_every_promise() => (await FirstSeeds.Value).EnsureSuccess();
+
+    [Fact, Trait("Run", "faults")]
     public async Task Every_seed_keeps_every_promise_and_every_fault_and_transition_is_exercised()
     {
-        ToolResult result = await AllSeeds.Value;
+        ToolResult result = await Simulator.RunAsync("--seeds", Seeds.ToString(CultureInfo.InvariantCulture), "--each", "--coverage");
         output.WriteLine(result.Output);
         result.EnsureSuccess();
         HashSet<string> exercised = [.. Counts().Matches(result.Output).Select(m => m.Groups["what"].Value)];
@@ -57,7 +59,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     {
         // The second process has run other seeds before, which must not matter.
         string alone = (await Simulator.RunAsync("--first", "22", "--seeds", "1", "--each")).EnsureSuccess();
-        string after = (await AllSeeds.Value).EnsureSuccess();
+        string after = (await FirstSeeds.Value).EnsureSuccess();
         string line = alone.Split('\n')[0];
         line.ShouldStartWith("seed 22: ");
         after.Split('\n')[21].ShouldBe(line);
