@@ -14,16 +14,22 @@ namespace Colo.Linux;
 /// </remarks>
 public static class CacheMark
 {
-    /// <returns>True if the mark existed.</returns>
-    public static unsafe bool Renew(string path)
+    public static unsafe bool IsSet(string path)
     {
-        // .NET would take an advisory lock for a sharing restriction.
-        using SafeFileHandle file = File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-        int descriptor = file.DangerousGetHandle().ToInt32();
+        using SafeFileHandle file = Open(path);
         ulong hint = 0;
-        bool wasThere = Libc.Fcntl(descriptor, Constants.F_GET_RW_HINT, &hint) == 0 && hint == Constants.RWH_WRITE_LIFE_NONE;
-        hint = Constants.RWH_WRITE_LIFE_NONE;
-        _ = Libc.Fcntl(descriptor, Constants.F_SET_RW_HINT, &hint);
-        return wasThere;
+        return Libc.Fcntl(file.DangerousGetHandle().ToInt32(), Constants.F_GET_RW_HINT, &hint) == 0
+            && hint == Constants.RWH_WRITE_LIFE_NONE;
     }
+
+    public static unsafe void Set(string path)
+    {
+        using SafeFileHandle file = Open(path);
+        ulong hint = Constants.RWH_WRITE_LIFE_NONE;
+        _ = Libc.Fcntl(file.DangerousGetHandle().ToInt32(), Constants.F_SET_RW_HINT, &hint);
+    }
+
+    /// <summary>.NET would take an advisory lock for a sharing restriction.</summary>
+    private static SafeFileHandle Open(string path) =>
+        File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
 }

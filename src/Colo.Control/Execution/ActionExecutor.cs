@@ -135,7 +135,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     {
         PrepareRequest request = NewPrepare(action.Term, Role.Secondary);
         request.Create = action.MustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
-        request.Peer = await PeerAsync(action.PrimaryNode, seen, token);
+
+        // An existing copy is also opened to take over from a dead primary.
+        bool isPrimaryAway = action.MustExist && !seen.Replicas.Any(r => r.Node == action.PrimaryNode && r.Answers);
+        request.Peer = isPrimaryAway ? null : await PeerAsync(action.PrimaryNode, seen, token);
         PrepareReply reply = await Client(action.Node).PrepareAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} opened as secondary of term {action.Term}{(reply.Created ? ", new" : "")}");
     }

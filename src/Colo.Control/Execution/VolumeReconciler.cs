@@ -163,7 +163,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            if (action is VolumeAction.CheckCandidate && plan.IfRefused is { } back)
+            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary || plan.State == VolumeState.PrimaryLost;
+            foreach (VolumeAction back in isRefusal ? plan.IfRefused : [])
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));

@@ -153,9 +153,14 @@ internal static class RecordRecovery
 
     /// <summary>A primary that loses its secondary records that before it acknowledges a write. So its InSync report is reliable.</summary>
     private static ObservedReplica? InSyncSecondaryOf(ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
-        primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
-            ? replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
-            : null;
+        replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term
+            && (primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
+                || WaitsWithSameContent(primary, r)));
+
+    /// <summary>A restarted primary cannot tell. But it would have begun a new generation before it served alone.</summary>
+    private static bool WaitsWithSameContent(ObservedReplica primary, ObservedReplica secondary) =>
+        primary is { State: ReplicaState.WaitingArbiter, Content.Length: > 0 } && secondary.Content == primary.Content
+        && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
 
     /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>

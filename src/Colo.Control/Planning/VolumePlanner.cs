@@ -168,7 +168,7 @@ public static class VolumePlanner
         SwitchoverStep.RecordSwap => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
             Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover", isDrained: true)) with
         {
-            IfRefused = new VolumeAction.PreparePrimary(primary.Node, record.Term, MustExist: true),
+            IfRefused = [new VolumeAction.PreparePrimary(primary.Node, record.Term, MustExist: true)],
         },
         _ => throw new InvalidOperationException($"switchover step {progress.Step} has no action of its own"),
     };
@@ -185,36 +185,46 @@ public static class VolumePlanner
         return Act(
             VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
-            IfRefused = OpenAgain(input, diagnosis) ?? OpenSecondary(record, diagnosis),
+            IfRefused = Reopen(input, diagnosis),
         };
     }
 
     /// <summary>
     /// If no replica may take over, reopens the primary once its pool is healthy. The fault may have ended, or the pool may be mounted now.
-    /// The primary is never created empty. An open primary that holds its writes is waiting for its secondary and needs no call.
+    /// The primary is never created empty. An open primary that waits for its InSync secondary needs no call.
     /// </summary>
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
         string reason = $"{diagnosis.Verdict.Reason}; no failover: "
             + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason;
-        return (OpenAgain(input, diagnosis) ?? OpenSecondary(input.Record!, diagnosis)) is { } open
-            ? Act(VolumeState.PrimaryLost, reason, open)
+        return Reopen(input, diagnosis) is [var first, .. var others]
+            ? Act(VolumeState.PrimaryLost, reason, first) with { IfRefused = others }
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
+    private static VolumeAction[] Reopen(VolumeInput input, VolumeDiagnosis diagnosis) =>
+        [.. new[] { OpenAgain(input, diagnosis), OpenSecondary(input.Record!, diagnosis) }.OfType<VolumeAction>()];
+
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
-    private static VolumeAction? OpenSecondary(VolumeRecord record, VolumeDiagnosis diagnosis) => diagnosis.Secondary switch
+    private static VolumeAction? OpenSecondary(VolumeRecord record, VolumeDiagnosis diagnosis)
     {
-        _ when record.SecondaryState != SecondaryState.InSync => null,
-        not { Answers: true, PoolFailingFor: null } => null,
-        { State: ReplicaState.Absent or ReplicaState.Faulted }
-            when diagnosis.Verdict.Health is PrimaryHealth.Dead or PrimaryHealth.Faulted =>
-            new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true),
-        { State: ReplicaState.Prepared } ready
-            when ready.IsSecondaryOf(record.Term) && diagnosis.Primary is { Answers: true, Suspended: true } =>
-            new VolumeAction.StartSecondary(record.Secondary, record.Term),
-        _ => null,
-    };
+        if (record.SecondaryState != SecondaryState.InSync
+            || diagnosis.Verdict.Health is not (PrimaryHealth.Dead or PrimaryHealth.Faulted)
+            || diagnosis.Secondary is not { Answers: true, PoolFailingFor: null } secondary)
+        {
+            return null;
+        }
+
+        // A candidate that refused may have failed a flush, which only a reopen clears. Otherwise the call changes nothing.
+        if (secondary.State is ReplicaState.Absent or ReplicaState.Faulted || diagnosis.State == VolumeState.TakingOver)
+        {
+            return new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true);
+        }
+
+        return secondary.State == ReplicaState.Prepared && diagnosis.Primary is { Answers: true, Suspended: true }
+            ? new VolumeAction.StartSecondary(record.Secondary, record.Term)
+            : null;
+    }
 
     /// <summary>The secondary still acknowledges writes, but its disk is failing. Only a flush would report that.</summary>
     private static bool IsFailingInSync(
@@ -226,7 +236,8 @@ public static class VolumePlanner
     private static VolumeAction.PreparePrimary? OpenAgain(VolumeInput input, VolumeDiagnosis diagnosis) =>
         diagnosis.Verdict.Health == PrimaryHealth.Faulted
         && diagnosis.Primary is
-            { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null, Suspended: false }
+            { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null }
+        && !(diagnosis.Primary.Suspended && input.Record!.SecondaryState == SecondaryState.InSync)
             ? Open(input, diagnosis.Primary, mustExist: true)
             : null;
 

@@ -51,8 +51,8 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Both copies are equal and attached: they can be checkpointed and compared.</summary>
     public bool IsInSync => State is VolumeState.Protected or VolumeState.CheckpointMissing;
 
-    /// <summary>Reopens the former primary if the candidate refuses. Null: there is nothing to reopen.</summary>
-    public VolumeAction? IfRefused { get; init; }
+    /// <summary>Reopens copies if the one that should serve refuses. Each action runs, even if another fails.</summary>
+    public IReadOnlyList<VolumeAction> IfRefused { get; init; } = [];
 
     /// <summary>Null: no switchover was requested.</summary>
     public SwitchoverProgress? Switchover { get; init; }

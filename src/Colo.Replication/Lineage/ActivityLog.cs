@@ -203,13 +203,16 @@ public sealed class ActivityLog
         List<int> next = Hot();
         next.AddRange(added);
         await store.WriteActivityAsync(next);
-        foreach (int extent in added)
+        lock (gate)
         {
-            used[extent] = 1;
-            Volatile.Write(ref hot[extent], 1);
+            Count += added.Count;
+            foreach (int extent in added)
+            {
+                used[extent] = 1;
+                Volatile.Write(ref hot[extent], 1);
+            }
         }
 
-        Count += added.Count;
         return true;
     }
 

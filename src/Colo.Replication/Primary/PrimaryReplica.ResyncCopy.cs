@@ -52,6 +52,7 @@ public sealed partial class PrimaryReplica
         private long copiedBytes;
         private string? failure;
         private string? unreadable;
+        private BlockRange? unrecovered;
 
         public ResyncCopy(PrimaryReplica primary, Attachment attachment)
         {
@@ -94,6 +95,11 @@ public sealed partial class PrimaryReplica
             }
 
             await Task.WhenAll(workers);
+            if (unrecovered is { } lost)
+            {
+                Fail(BlockStatus.IoError, $"reading {lost} of the secondary disk: {BlockStatus.IoError}");
+            }
+
             return failure is null && !attachment.Stopped.IsCancellationRequested;
         }
 
@@ -254,9 +260,17 @@ public sealed partial class PrimaryReplica
                 }
             }
 
-            if (read != BlockStatus.IoError || mayMissWrites)
+            if (read != BlockStatus.IoError)
             {
                 return Fail(read, $"reading {piece} of the secondary disk: {read}");
+            }
+
+            if (mayMissWrites && length <= GrainBytes)
+            {
+                // This disk may lack the content. The copy fails at its end, so that everything else is recovered.
+                primary.outOfSync.MarkLocalFailed(piece);
+                unrecovered = piece;
+                return true;
             }
 
             // The secondary has an unreadable sector. This disk has every acknowledged write too, and writing the sector again repairs it.

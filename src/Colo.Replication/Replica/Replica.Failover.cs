@@ -76,15 +76,18 @@ public sealed partial class Replica
         }
 
         long start = environment.Time.GetTimestamp();
-        await metadata.UpdateAsync(s => s with
-        {
-            Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
-
-            // A resync since the loss has repaired it.
-            HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
-        });
         try
         {
+            // The former primary may have forwarded writes since the check. They must be durable before this copy becomes the source.
+            await secondary!.DisconnectPrimaryAsync();
+            await RequireFlushedAsync(CancellationToken.None);
+            await metadata.UpdateAsync(s => s with
+            {
+                Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
+
+                // A resync since the loss has repaired it.
+                HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
+            });
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
             secondary = null;
             primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary));

@@ -25,6 +25,7 @@ public sealed partial class Replica
         {
             Clean = false,
             BootId = boot,
+            HasLostMap = s.HasLostMap || files.HasLostMap,
             HasUnreportedLoss = isLossUnreported,
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
         });
@@ -125,13 +126,13 @@ public sealed partial class Replica
                 log.MapDamaged(uid, store.DamagedSectors);
             }
 
-            if (oldCopy is not null || (opened.Record.Writes > 0 && (store.HasLostMap || known.LineageWrites is null)))
+            if (oldCopy is not null || (opened.Record.Writes > 0 && (known.HasLostMap || known.LineageWrites is null)))
             {
                 await opened.ForgetAsync();
                 await store.FlushRollbackGuardAsync();
             }
 
-            await metadata.UpdateAsync(s => s with { LineageWrites = opened.Record.Writes });
+            await metadata.UpdateAsync(s => s with { LineageWrites = opened.Record.Writes, HasLostMap = false });
             (lineageFiles, lineage) = (store, opened);
             return opened;
         }

@@ -96,9 +96,8 @@ public sealed partial class Replica
         PrimaryRole source = RequirePrimary();
         PeerSpec target = peer ?? metadata.Current.Spec.Peer
             ?? throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "peer: neither this call nor Prepare names one");
-        await metadata.UpdateAsync(s => s with { Spec = s.Spec with { Peer = target }, Stopped = false });
+        await metadata.UpdateAsync(s => s with { Spec = s.Spec with { Peer = target }, Started = true, Stopped = false });
         await source.AttachAsync(target, resync, token);
-        await metadata.UpdateAsync(s => s with { Started = true });
         if (resync == ResyncMode.None)
         {
             await FirstCheckpointAsync(source, token);

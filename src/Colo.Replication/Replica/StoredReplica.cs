@@ -57,6 +57,9 @@ public sealed record StoredReplica
     /// <inheritdoc cref="PrimaryReplicaOptions.HasUnreportedLoss"/>
     public bool HasUnreportedLoss { get; init; }
 
+    /// <summary>Set before an empty bitmap replaces a lost one, until the lineage is reset.</summary>
+    public bool HasLostMap { get; init; }
+
     /// <summary>Distinguishes a disk that was lost from one that has not been created yet.</summary>
     public bool DiskCreated { get; init; }
 

@@ -183,8 +183,8 @@ public sealed class LineageFilesTests : IDisposable
     {
         await MakeAsync(store => store.WriteActivityAsync([1]));
         File.Delete(MapPath);
+        LineageStore.HasLostMap(directory.Path).ShouldBeTrue();
         await using LineageStore store = await OpenAsync();
-        store.HasLostMap.ShouldBeTrue();
         (await store.FindOldCopyAsync(0)).ShouldBeNull("its record is the newest, and it is known that the map is none");
     }
 

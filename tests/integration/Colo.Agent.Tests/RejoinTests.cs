@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -24,6 +25,22 @@ public class RejoinTests
         }
 
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
+    }
+
+    [Fact]
+    public async Task A_disk_that_was_replaced_while_it_was_open_is_rejected_after_a_clean_close()
+    {
+        await using AgentPair pair = await StartAsync();
+        string uid = await pair.CreateAsync("swapped");
+        string disk = pair.A.DiskPath(uid);
+        File.Move(disk, disk + ".moved");
+        await File.WriteAllBytesAsync(disk, new byte[SizeBytes]);
+        await pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) });
+
+        RpcException refused =
+            await Should.ThrowAsync<RpcException>(async () => await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)));
+
+        refused.Status.Detail.ShouldContain("is another file");
     }
 
     [Fact]

@@ -13,10 +13,11 @@ public sealed class CacheMarkTests
         await using ForgetfulPool pool = await ForgetfulPool.CreateAsync(directory.File("node"));
         string file = Path.Combine(pool.Directory, "disk.raw");
         await File.WriteAllTextAsync(file, "x");
-        CacheMark.Renew(file).ShouldBeFalse();
-        CacheMark.Renew(file).ShouldBeTrue();
+        CacheMark.IsSet(file).ShouldBeFalse();
+        CacheMark.Set(file);
+        CacheMark.IsSet(file).ShouldBeTrue();
 
         await pool.MountAgainAsync();
-        CacheMark.Renew(file).ShouldBeFalse();
+        CacheMark.IsSet(file).ShouldBeFalse();
     }
 }

@@ -4,8 +4,8 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// Rejects a disk that was replaced, restored, or modified while it was closed. The state stores the file's identity at creation and at
-/// each clean close. The check runs before each open.
+/// Rejects a disk that was replaced, restored, or modified while it was closed. The state stores the file's identity at creation, and its
+/// modification time at each clean close. The check runs before each open.
 /// </summary>
 /// <remarks>
 /// After a crash of the node there is no clean close to compare with. But no agent has touched the disk or its lineage in this boot, so a
@@ -71,7 +71,9 @@ internal static class DiskIdentityCheck
         try
         {
             FileIdentity settled = FileIdentity.Settled(paths.Disk);
-            return state with { Clean = true, DiskIdentity = settled.Name, DiskChanged = settled.ChangedMicroseconds };
+
+            // The identity stays. If another file has taken the path meanwhile, the next open rejects it.
+            return state with { Clean = true, DiskChanged = settled.ChangedMicroseconds };
         }
         catch (IOException)
         {

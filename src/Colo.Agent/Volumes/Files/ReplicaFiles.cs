@@ -78,11 +78,13 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     private string SlowMapFlush => Path.Combine(Buffer(BufferMedium.Memory), "map-" + SlowFlushFileName);
 
+    public bool HasLostMap => LineageStore.HasLostMap(Directory);
+
     public bool HasFailedFlush => new SlowFlushNote(SlowFlush).HasFailed;
 
     public string CacheLife(StoredReplica last)
     {
-        bool wasMarked = CacheMark.Renew(Disk);
+        bool wasMarked = CacheMark.IsSet(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
             && (last.Clean || (wasMarked && !File.Exists(SlowFlush) && !File.Exists(SlowMapFlush)));
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
@@ -173,7 +175,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         // An older version left the directory readable for other users.
         PrivateDirectory.Close(Directory);
 
-        // This deletes the marker of the former process. CacheLife has seen it, and the result is stored by now.
+        // These erase the signs of a lost cache. CacheLife has seen them, and the result is stored by now.
+        CacheMark.Set(Disk);
         RawFile disk = RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) });
         if (disk.LengthBytes == spec.SizeBytes)
         {

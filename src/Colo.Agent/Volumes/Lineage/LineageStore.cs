@@ -24,14 +24,15 @@ public sealed class LineageStore : IReplicaLineageFiles
     private readonly Lock gate = new();
     private long writes;
 
-    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, bool hasLostMap) =>
-        (this.state, this.map, this.guard, HasLostMap) = (state, map, guard, hasLostMap);
-
-    public bool HasLostMap { get; }
+    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard) =>
+        (this.state, this.map, this.guard) = (state, map, guard);
 
     public BlockStatus FlushFailure => map.FlushFailure;
 
     public int DamagedSectors => map.DamagedSectors;
+
+    public static bool HasLostMap(string directory) =>
+        File.Exists(Path.Combine(directory, RecordName)) && !File.Exists(Path.Combine(directory, MapName));
 
     public static IEnumerable<string> FilesIn(string directory) =>
         new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(File.Exists);
@@ -57,7 +58,7 @@ public sealed class LineageStore : IReplicaLineageFiles
                 ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
                 : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
 
-            return new(state, map, guard, hasLostMap: hasRecord && !isThere);
+            return new(state, map, guard);
         }
         catch
         {

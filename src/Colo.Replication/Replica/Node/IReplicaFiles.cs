@@ -21,6 +21,9 @@ public interface IReplicaFiles
     /// <summary>A flush has failed since the disk was last opened, also in a former process.</summary>
     bool HasFailedFlush { get; }
 
+    /// <summary>The bitmap is missing although there is a lineage record. The changed blocks are then unknown.</summary>
+    bool HasLostMap => false;
+
     IReplicaStateFile OpenState();
 
     /// <summary>Creates the directory of a new replica.</summary>
@@ -90,9 +93,6 @@ public interface IBufferStore : IEpochStore
 
 public interface IReplicaLineageFiles : ILineageStore, IAsyncDisposable
 {
-    /// <summary>True if the bitmap is missing although there is a lineage record. The changed blocks are then unknown.</summary>
-    bool HasLostMap { get; }
-
     /// <summary>As <see cref="ILocalDisk.FlushFailure"/>.</summary>
     BlockStatus FlushFailure { get; }
 

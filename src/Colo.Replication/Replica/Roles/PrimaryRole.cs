@@ -265,7 +265,10 @@ public sealed class PrimaryRole
         storage.EndCommit(after: drain);
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
-        bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
+        Task<BlockStatus> flush = settled ? replica.FlushAsync().AsTask() : Task.FromResult(BlockStatus.Shutdown);
+
+        // A primary that waits to be reopened holds the flush until it is disposed.
+        bool flushed = await Task.WhenAny(flush, replica.ReopenRequested) == flush && await flush == BlockStatus.Ok;
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();
         await storage.DisposeAsync();

@@ -159,12 +159,17 @@ public sealed class SecondaryRole
         await MapFaultsAsync(async () => await replica.StopAsync(term, failover: false, RecoveryPoint.LatestWrite));
     }
 
-    /// <summary>Disconnects the former primary and returns the disk for the new one. This object must not be used afterwards.</summary>
-    public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
+    /// <summary>The first step of a promotion. Returns when the former primary's last request has ended.</summary>
+    public async Task DisconnectPrimaryAsync()
     {
         await closing.CancelAsync();
         await watching;
         await StopServingAsync();
+    }
+
+    /// <summary>Returns the disk for the new primary. This object must not be used afterwards.</summary>
+    public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
+    {
         await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
         await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
         if (replica.State == ReplicationState.Done)

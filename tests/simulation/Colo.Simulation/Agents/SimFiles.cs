@@ -121,8 +121,6 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     private sealed class OpenedLineage(ILineageStore wrapped) : WrappedLineage(wrapped), IReplicaLineageFiles
     {
-        public bool HasLostMap => false;
-
         public BlockStatus FlushFailure => BlockStatus.Ok;
 
         public int DamagedSectors => 0;

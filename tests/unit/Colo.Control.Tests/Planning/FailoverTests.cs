@@ -49,7 +49,7 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), lost, Survivor);
 
         plan.State.ShouldBe(VolumeState.TakingOver);
-        plan.IfRefused.ShouldBe(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
+        plan.IfRefused.ShouldContain(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
     }
 
     [Fact]

@@ -57,7 +57,8 @@ public sealed class MissingReplicaTests
     {
         VolumeAction open = new VolumeAction.PrepareSecondary("node-b", 1, "node-a", MustExist: true);
 
-        Given.Plan(Initialized, Given.Silent("node-a", 60), Given.Empty("node-b")).IfRefused.ShouldBe(open);
+        Given.Plan(Initialized, Given.Silent("node-a", 60), Given.Empty("node-b")).IfRefused.ShouldBe([open]);
+        Given.Plan(Initialized, Missing, Survivor with { State = ReplicaState.Faulted }).IfRefused.ShouldBe([open]);
         Given.Plan(Initialized, Given.Silent("node-a", 60), Survivor with { State = ReplicaState.Faulted }).Actions.ShouldBe([open]);
     }
 
@@ -68,6 +69,15 @@ public sealed class MissingReplicaTests
 
         Given.Plan(Initialized, waiting, Survivor with { State = ReplicaState.Prepared }, Given.Spec(FailoverMode.Manual)).Actions
             .ShouldBe([new VolumeAction.StartSecondary("node-b", 1)]);
+    }
+
+    [Fact]
+    public void A_faulted_primary_that_holds_writes_is_reopened_if_it_has_no_secondary_to_wait_for()
+    {
+        ObservedReplica stuck = Given.Primary(1, ReplicaState.Faulted) with { Connected = false, Suspended = true };
+
+        Given.Plan(Initialized with { SecondaryState = SecondaryState.Stale }, stuck, Survivor).Actions
+            .ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: true)]);
     }
 
     [Fact]

@@ -38,6 +38,17 @@ public sealed class RecordRecoveryTests
         Created(Given.Plan(null, Primary, Given.Empty("node-b"))).SecondaryState.ShouldBe(SecondaryState.Stale);
     }
 
+    [Theory]
+    [InlineData("same", SecondaryState.InSync)]
+    [InlineData("older", SecondaryState.Stale)]
+    public void The_generations_decide_if_the_primary_has_restarted_without_a_record(string content, SecondaryState expected)
+    {
+        ObservedReplica restarted =
+            Primary with { State = ReplicaState.WaitingArbiter, Connected = false, RecordedSecondary = null, Content = "same" };
+
+        Created(Given.Plan(null, restarted, Secondary with { Content = content })).SecondaryState.ShouldBe(expected);
+    }
+
     [Fact]
     public void A_silent_node_that_may_hold_the_newest_copy_is_waited_for()
     {

@@ -27,7 +27,7 @@ public sealed class SwitchoverTests
         plan.Actions[1].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
             .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
         plan.Actions[2].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite, WaitForSecondary: true));
-        plan.IfRefused.ShouldBe(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
+        plan.IfRefused.ShouldHaveSingleItem().ShouldBe(new VolumeAction.PreparePrimary("node-a", 7, MustExist: true));
     }
 
     [Fact]
