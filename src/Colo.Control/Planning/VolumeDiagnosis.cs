@@ -192,7 +192,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         return this with
         {
             Underlying = State,
-            Unapplied = SpecValidation.WithoutEffect(input.Spec, input.DiskSize, input.Nodes) is { } ignored ? ignored
+            Unapplied = SpecValidation.WithoutEffect(input.Spec, input.ReportedDiskSize, input.Nodes) is { } ignored ? ignored
                 : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
                 : input.PrimaryNodeBefore is { } before && before != wanted && wanted.Length > 0 && wanted != record.Primary
                     && wanted != record.Secondary

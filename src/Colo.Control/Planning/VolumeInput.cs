@@ -48,11 +48,13 @@ public sealed record VolumeInput(
     /// <summary>The time at which this control plane first observed the volume.</summary>
     public DateTimeOffset ObservedSince { get; init; }
 
-    /// <summary>Null if no agent has reported a disk yet.</summary>
-    public ByteQuantity? DiskSize =>
-        Nodes.FirstOrDefault(n => n.SizeBytes > 0 && ReportTrust.MayBeNamed(this, n.Node)) is { } made
-            ? new ByteQuantity(made.SizeBytes)
-            : DiskSizeBefore;
+    /// <summary>
+    /// Null if no agent has reported a disk yet. New copies get this size, so a report cannot raise it above what a user asked for.
+    /// </summary>
+    public ByteQuantity? DiskSize => SizeUpTo(Math.Max(Spec.Size.Bytes, DiskSizeBefore?.Bytes ?? 0));
+
+    /// <summary>Not checked against the spec. Use it only in messages.</summary>
+    public ByteQuantity? ReportedDiskSize => SizeUpTo(long.MaxValue);
 
     /// <summary>The spec with the actual size of the disk, if that is known.</summary>
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
@@ -60,4 +62,9 @@ public sealed record VolumeInput(
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
 
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);
+
+    private ByteQuantity? SizeUpTo(long maxBytes) =>
+        Nodes.FirstOrDefault(n => n.SizeBytes > 0 && n.SizeBytes <= maxBytes && ReportTrust.MayBeNamed(this, n.Node)) is { } made
+            ? new ByteQuantity(made.SizeBytes)
+            : DiskSizeBefore;
 }

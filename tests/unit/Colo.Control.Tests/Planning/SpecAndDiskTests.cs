@@ -5,6 +5,15 @@ namespace Colo.Control.Tests.Planning;
 public sealed class SpecAndDiskTests
 {
     [Fact]
+    public void A_report_cannot_enlarge_the_copy_on_another_node()
+    {
+        VolumeInput input = Given.Input(Given.Record(), Given.Primary() with { SizeBytes = 1L << 40 }, Given.Empty("node-b"));
+
+        input.SpecWithDiskSize.Size.ShouldBe(input.Spec.Size);
+        input.DiskSize.ShouldBeNull("the next reconcile trusts the size in the status");
+    }
+
+    [Fact]
     public void An_invalid_spec_creates_nothing_and_names_the_rule()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Size = new ByteQuantity(4097) };
