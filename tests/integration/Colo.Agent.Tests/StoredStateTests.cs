@@ -120,6 +120,24 @@ public sealed class StoredStateTests : IDisposable
         ReplicaFiles Open() => new(options, new BufferMemory(options), "default", "v");
     }
 
+    [Fact]
+    public async Task An_idle_buffer_in_memory_keeps_its_reservation_even_after_a_restart()
+    {
+        AgentOptions options =
+            new() { NodeName = "n", Pools = new() { ["default"] = directory.Path }, MemoryBufferDirectory = directory.File("mem") };
+        Directory.CreateDirectory(options.MemoryBufferDirectory);
+        ReplicaSpec spec = State().Spec with { Role = Contracts.Role.Secondary, WithoutCheckpoints = true };
+        BufferMemory before = new(options), after = new(options);
+
+        await new ReplicaFiles(options, before, "default", "v").Buffers(spec).CommitAsync(new(1, EpochPhase.Viewless));
+        before.ReservedBytes.ShouldBe(spec.Buffer.LimitBytes);
+
+        IBufferStore adopted = new ReplicaFiles(options, after, "default", "v").Buffers(spec);
+        after.ReservedBytes.ShouldBe(spec.Buffer.LimitBytes);
+        adopted.Clear();
+        after.ReservedBytes.ShouldBe(0);
+    }
+
     public void Dispose() => directory.Dispose();
 
     private static StoredReplica State() => new()

@@ -54,7 +54,7 @@ public sealed class EpochStore : IBufferStore
             slotBytes: SlotBytes);
     }
 
-    /// <summary>Called with true if the buffers may grow from now on.</summary>
+    /// <summary>Called with true if the buffers may still grow. That includes idle ones, which cannot change their medium.</summary>
     public Action<bool>? InUse { get; init; }
 
     public static bool IsIn(string directory) => File.Exists(Path.Combine(directory, RecordName));
@@ -116,7 +116,7 @@ public sealed class EpochStore : IBufferStore
             CultureInfo.InvariantCulture, $"{record.Epoch} {record.Phase} {boot}{(disk.Length > 0 ? "+" + disk : "")}\n");
         file.Write(Encoding.ASCII.GetBytes(text), syncName: record.Phase != written);
         (recorded, written) = (record.Epoch, record.Phase);
-        InUse?.Invoke(record.Phase is not (EpochPhase.Viewless or EpochPhase.Done));
+        InUse?.Invoke(record.Phase != EpochPhase.Done);
     }
 
     public async ValueTask DiscardAsync(EpochOverlays pair)

@@ -113,6 +113,11 @@ public sealed class ReplicaFiles : IReplicaFiles
     public IBufferStore Buffers(ReplicaSpec spec)
     {
         BufferMedium medium = MediumFor(spec);
+        if (spec.Role == Role.Secondary)
+        {
+            // A buffer that survived a restart needs its memory before its next checkpoint.
+            Reserve(medium, spec.Buffer.LimitBytes);
+        }
 
         // Until a promotion to the last checkpoint is complete, the disk needs its buffers, even if it has lost writes meanwhile.
         string life = spec.Role == Role.Primary ? BootId.Current : cacheLife;
