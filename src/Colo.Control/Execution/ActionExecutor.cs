@@ -250,7 +250,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecordRevision = action.Record?.Revision ?? 0,
             VolumeDeleted = action.Record is null,
         };
-        await Client(action.Node).DeleteAsync(request, Options(token));
+        TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;
+        await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));
         return ActionOutcome.Success($"{action.Node}'s replica is deleted");
     }
 

@@ -9,6 +9,20 @@ namespace Colo.Control.Tests.Execution;
 public sealed class ClaimTests
 {
     [Fact]
+    public async Task A_former_holder_gets_only_seconds_to_delete_its_copy()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        await using FakeAgent former = await FakeAgent.StartAsync(apiLevel: 2);
+        volume.Watcher.Set("node-x", former.Address);
+        volume.Holders.Add("node-x");
+
+        await volume.UntilAsync(_ => former.Service.DeleteDeadline is not null, "the former holder is called");
+
+        former.Service.DeleteDeadline.ShouldNotBeNull().ShouldBeLessThan(DateTime.UtcNow.AddSeconds(6));
+    }
+
+    [Fact]
     public async Task An_agent_that_claims_a_volume_of_other_nodes_is_not_heard()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

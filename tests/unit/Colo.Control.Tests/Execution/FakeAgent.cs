@@ -78,6 +78,14 @@ internal sealed class FakeService(int apiLevel) : Contracts.Agent.AgentBase
 
     public int Questions => Volatile.Read(ref questions);
 
+    public DateTime? DeleteDeadline { get; private set; }
+
+    public override Task<DeleteReply> Delete(DeleteRequest request, ServerCallContext context)
+    {
+        DeleteDeadline = context.Deadline;
+        return base.Delete(request, context);
+    }
+
     public override async Task<StatusReply> Status(StatusRequest request, ServerCallContext context)
     {
         Interlocked.Increment(ref polls);
