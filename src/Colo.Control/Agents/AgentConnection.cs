@@ -26,7 +26,8 @@ public sealed class AgentConnection : IDisposable
     /// TLS is off if this is null or the address is a unix socket. <see cref="AgentTls"/> creates per-node options that follow certificate
     /// rotation.
     /// </param>
-    public AgentConnection(string address, SslClientAuthenticationOptions? tls = null)
+    /// <param name="received">Gets the size of each message before it is checked or parsed.</param>
+    public AgentConnection(string address, SslClientAuthenticationOptions? tls = null, Action<int>? received = null)
     {
         Address = address;
         bool unix = address.StartsWith(UnixPrefix, StringComparison.Ordinal);
@@ -56,7 +57,7 @@ public sealed class AgentConnection : IDisposable
             DisposeHttpClient = true,
             MaxReceiveMessageSize = ReportLimits.MaxMessageBytes,
         });
-        Client = new Contracts.Agent.AgentClient(channel.Intercept(new ReplyCheck()));
+        Client = new Contracts.Agent.AgentClient(channel.Intercept(new ReplyCheck(received)));
     }
 
     public string Address { get; }

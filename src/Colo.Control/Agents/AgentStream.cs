@@ -27,7 +27,7 @@ internal sealed class AgentStream : IAsyncDisposable
         Action<AgentChange> changed, AgentState state)
     {
         (this.node, this.options, this.time, this.log, this.changed, this.state) = (node, options, time, log, changed, state);
-        Connection = new AgentConnection(address, options.Tls?.For(node));
+        Connection = new AgentConnection(address, options.Tls?.For(node), bytes => state.Rate.Count(bytes, statuses: 0));
         state.SetAddress(address);
         running = Task.Run(() => RunAsync(stop.Token));
     }
@@ -39,15 +39,15 @@ internal sealed class AgentStream : IAsyncDisposable
     {
         long askedAt = state.MessageCount;
         AgentPoll poll = await AgentPoll.AskAsync(Connection.Client, uid, options.ReplyTimeout, token);
-        if (poll.Reply is not { } reply)
-        {
-            return poll.Fault;
-        }
-
         if (uid.Length == 0)
         {
             // An agent can cause this poll by ending its stream. No worker waits for it.
-            await Task.Delay(state.Rate.Count(reply.CalculateSize(), reply.Volumes.Count), time, token);
+            await Task.Delay(state.Rate.Count(bytes: 0, poll.Reply?.Volumes.Count ?? 0), time, token);
+        }
+
+        if (poll.Reply is not { } reply)
+        {
+            return poll.Fault;
         }
 
         try
@@ -167,7 +167,7 @@ internal sealed class AgentStream : IAsyncDisposable
                 return "it ended the stream";
             }
 
-            TimeSpan pause = state.Rate.Count(call.ResponseStream.Current.CalculateSize(), statuses: 1);
+            TimeSpan pause = state.Rate.Count(bytes: 0, statuses: 1);
             Arrive(call.ResponseStream.Current);
             await Task.Delay(pause, time, token);
             if (!isOpen && await AskAsync("", end.Token) is { } fault)

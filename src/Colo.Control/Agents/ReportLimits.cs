@@ -48,10 +48,10 @@ internal static class ReportLimits
 /// <summary>
 /// Checks the replies of an agent before they are parsed: an empty status takes 2 bytes in a message and hundreds in memory.
 /// </summary>
-internal sealed class ReplyCheck : Interceptor
+internal sealed class ReplyCheck(Action<int>? received) : Interceptor
 {
     /// <summary>gRPC caches state per method object, so reuse one object per method.</summary>
-    private static readonly ConcurrentDictionary<IMethod, IMethod> Checked = new();
+    private readonly ConcurrentDictionary<IMethod, IMethod> methods = new();
 
     public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
         TRequest request, ClientInterceptorContext<TRequest, TResponse> context,
@@ -64,20 +64,20 @@ internal sealed class ReplyCheck : Interceptor
         AsyncServerStreamingCallContinuation<TRequest, TResponse> continuation) =>
         continuation(request, With(context));
 
-    private static ClientInterceptorContext<TRequest, TResponse> With<TRequest, TResponse>(
+    private ClientInterceptorContext<TRequest, TResponse> With<TRequest, TResponse>(
         ClientInterceptorContext<TRequest, TResponse> context)
         where TRequest : class
         where TResponse : class
     {
         Method<TRequest, TResponse> method =
-            (Method<TRequest, TResponse>)Checked.GetOrAdd(context.Method, _ => new Method<TRequest, TResponse>(
+            (Method<TRequest, TResponse>)methods.GetOrAdd(context.Method, _ => new Method<TRequest, TResponse>(
             context.Method.Type, context.Method.ServiceName, context.Method.Name, context.Method.RequestMarshaller,
             Checking(context.Method.ResponseMarshaller)));
         return new(method, context.Host, context.Options);
     }
 
     /// <summary>Unknown fields are dropped: each would take a hundred times its size.</summary>
-    private static Marshaller<T> Checking<T>(Marshaller<T> inner)
+    private Marshaller<T> Checking<T>(Marshaller<T> inner)
     {
         MessageDescriptor type = ((IMessage)Activator.CreateInstance<T>()!).Descriptor;
         MessageParser parser = type.Parser.WithDiscardUnknownFields(true);
@@ -85,6 +85,7 @@ internal sealed class ReplyCheck : Interceptor
             inner.ContextualSerializer,
             context =>
             {
+                received?.Invoke(context.PayloadLength);
                 byte[] message = context.PayloadAsNewBuffer();
                 Require(message);
                 CountFields(message, type, ReportLimits.MaxReplyFields);

@@ -7,6 +7,23 @@ namespace Colo.Control.Tests.Execution;
 public sealed class HostileReportTests
 {
     [Fact]
+    public async Task Unknown_fields_and_refused_messages_count_as_received()
+    {
+        byte[] unknownField = [0xfa, 0x7f, 100, .. new byte[100]];
+        await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
+        int received = 0;
+        using AgentConnection connection = new(agent.Address, received: bytes => received = bytes);
+
+        agent.Service.Volumes = [VolumeStatus.Parser.ParseFrom(unknownField)];
+        StatusReply reply = await connection.Client.StatusAsync(new());
+        received.ShouldBe(reply.CalculateSize() + unknownField.Length);
+
+        agent.Service.Volumes = [new VolumeStatus { Fault = new string('x', ReportLimits.MaxStatusBytes) }];
+        await Should.ThrowAsync<RpcException>(async () => await connection.Client.StatusAsync(new()));
+        received.ShouldBeGreaterThan(ReportLimits.MaxStatusBytes);
+    }
+
+    [Fact]
     public void The_sizes_that_one_agent_can_report_add_up_without_overflow()
     {
         const long MaxVolumes = ReportLimits.MaxBytesPerAgent / ReportLimits.StatusOverheadBytes;
