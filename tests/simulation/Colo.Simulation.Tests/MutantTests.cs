@@ -17,14 +17,14 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["deleted-without-consent"] = 3,
         ["empty-replica-allowed"] = 27,
         ["ended-guests-request-carried-out"] = 2,
-        ["failed-flush-not-seen"] = 29,
+        ["failed-flush-not-seen"] = 63,
         ["fenced-goes-on"] = 3,
-        ["former-connection-not-cut"] = 174,
+        ["former-connection-not-cut"] = 145,
         ["forward-error-swallowed"] = 81,
         ["hung-disk-not-noticed"] = 34,
         ["no-answer-is-yes"] = 9,
         ["old-term-forwards-taken"] = 15,
-        ["older-copy-serves"] = 99,
+        ["older-copy-serves"] = 127,
         ["peers-life-ignored"] = 6,
         ["peers-map-ignored"] = 43,
         ["remount-not-seen"] = 102,
@@ -34,7 +34,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["torn-map-trusted"] = 141,
         ["unknown-taken-for-known"] = 29,
         ["verify-repairs-nothing"] = 3,
-        ["verify-skips-local-flush"] = 29,
+        ["verify-skips-local-flush"] = 63,
     };
 
     private static readonly Lazy<Task<ToolResult>> Search = new(() => Simulator.RunAsync(
