@@ -120,7 +120,10 @@ internal static class RecordRecovery
     private static bool IsNewest(VolumeInput input, VolumeRecord known) =>
         known.Revision >= NewestRevision(input) && known.RecordId.Length > 0 && known.SecondaryState switch
         {
-            SecondaryState.InSync => HasReported(input, known.Primary) && HasReported(input, known.Secondary),
+            // In a switchover the former primary is closed, and cannot be opened without the record.
+            SecondaryState.InSync => HasReported(input, known.Primary)
+                && (HasReported(input, known.Secondary)
+                    || (input.IsRecordConfirmed && input.Replica(known.Secondary) is { Answers: true })),
             SecondaryState.Syncing => HasReported(input, known.Primary),
             _ => true,
         };

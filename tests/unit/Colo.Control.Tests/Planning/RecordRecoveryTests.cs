@@ -50,6 +50,18 @@ public sealed class RecordRecoveryTests
     }
 
     [Fact]
+    public void A_record_that_is_lost_after_the_swap_of_a_switchover_is_written_again()
+    {
+        VolumeRecord swapped = Given.Record() with { RecordId = "r1", Revision = 12 };
+        VolumeInput input = Given.Input(null, Primary with { Connected = false }, Given.Empty("node-b")) with
+        {
+            Holders = ["node-a", "node-b"], NewestRecord = swapped, IsRecordConfirmed = true,
+        };
+
+        Created(VolumePlanner.Plan(input)).ShouldBe(swapped with { Revision = 13 });
+    }
+
+    [Fact]
     public void A_silent_node_that_may_hold_the_newest_copy_is_waited_for()
     {
         VolumePlan plan = Given.Plan(null, Given.Silent("node-a", 60), Secondary);
