@@ -203,10 +203,10 @@ public static class VolumePlanner
     }
 
     private static VolumeAction[] Reopen(VolumeInput input, VolumeDiagnosis diagnosis) =>
-        [.. new[] { OpenAgain(input, diagnosis), OpenSecondary(input.Record!, diagnosis) }.OfType<VolumeAction>()];
+        [.. new[] { OpenAgain(input, diagnosis), OpenSecondary(input.Spec, input.Record!, diagnosis) }.OfType<VolumeAction>()];
 
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
-    private static VolumeAction? OpenSecondary(VolumeRecord record, VolumeDiagnosis diagnosis)
+    private static VolumeAction? OpenSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
         if (record.SecondaryState != SecondaryState.InSync
             || diagnosis.Verdict.Health is not (PrimaryHealth.Dead or PrimaryHealth.Faulted)
@@ -215,7 +215,13 @@ public static class VolumePlanner
             return null;
         }
 
-        // A candidate that refused may have failed a flush, which only a reopen clears. Otherwise the call changes nothing.
+        // A former primary may take over at its latest write. As a secondary it would need a checkpoint.
+        if (secondary.Role != Role.Secondary && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint)
+        {
+            return null;
+        }
+
+        // A candidate that refused may have failed a flush, which only a reopen clears.
         if (secondary.State is ReplicaState.Absent or ReplicaState.Faulted || diagnosis.State == VolumeState.TakingOver)
         {
             return new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true);

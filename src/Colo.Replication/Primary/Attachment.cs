@@ -70,6 +70,9 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>A flush of the guest waits for the resync, so it is not throttled.</summary>
     public bool IsUrgent { get; set; }
 
+    /// <summary>A recopy cannot end, because the local disk rejects its writes.</summary>
+    public bool IsStalled { get; set; }
+
     public CancellationToken Stopped => stop.Token;
 
     public void Stop() => stop.Cancel();

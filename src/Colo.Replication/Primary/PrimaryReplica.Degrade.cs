@@ -99,7 +99,7 @@ public sealed partial class PrimaryReplica
     private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
     {
         DisconnectSecondary();
-        Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating && !mayHaveLostWrites);
+        Task<RecordOutcome> recording = RecordStaleAsync(mayRecover: from == ServeState.Replicating);
         if (await Task.WhenAny(recording, Task.Delay(HoldReadsAfter, time)) != recording)
         {
             serve.HoldReads();

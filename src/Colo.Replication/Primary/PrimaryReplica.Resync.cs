@@ -174,11 +174,10 @@ public sealed partial class PrimaryReplica
         {
             outOfSync.InDoubt = null;
 
-            // Ranges that this disk could not write are still only on the secondary. The recopy ends when read repair has stored them.
+            // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
             if (outOfSync.LocalFailed is { CountSet: > 0 })
             {
-                tasks.Own(FinishAfterRepairAsync(secondary));
-                return true;
+                return !IsRecovering || await FinishAfterRepairAsync(secondary);
             }
 
             Recovered();
@@ -209,15 +208,19 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task FinishAfterRepairAsync(Attachment secondary)
+    /// <summary>The guest's flushes wait for this, so a disk that goes on failing causes a failover.</summary>
+    private async Task<bool> FinishAfterRepairAsync(Attachment secondary)
     {
+        long began = time.GetTimestamp();
         while (outOfSync.LocalFailed is { CountSet: > 0 })
         {
+            secondary.IsStalled = time.GetElapsedTime(began) >= DiskTimeout;
             await Task.Delay(RepairInterval, time, secondary.Stopped);
         }
 
+        secondary.IsStalled = false;
         secondary.Stopped.ThrowIfCancellationRequested();
-        await FinishResyncAsync(secondary);
+        return await FinishResyncAsync(secondary);
     }
 
     /// <summary>Called when the secondary is durably equal, before InSync is recorded.</summary>

@@ -107,7 +107,11 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     public LineageRecord? Lineage => lineage?.Record;
 
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
-    public string? FailoverReason => records.HoldsOlderCopy ? OlderCopy : awaitsTakeover ? MissesWrites : IsDiskHung ? DiskHung : null;
+    public string? FailoverReason =>
+        records.HoldsOlderCopy ? OlderCopy
+        : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
+        : IsDiskHung ? DiskHung
+        : null;
 
     /// <summary>Bytes that the secondary lacks. Null if no dirty map is kept.</summary>
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;

@@ -18,11 +18,7 @@ public sealed partial class Replica
         }
 
         RequireTerm(term, mayRaise: true);
-        if (recoveryPoint == RecoveryPoint.LastCheckpoint && secondary is { } buffered)
-        {
-            await buffered.Replica.CheckBuffersAsync();
-        }
-
+        await CheckBuffersAsync(recoveryPoint);
         string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss) ?? (acceptDataLoss ? null : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
@@ -81,6 +77,12 @@ public sealed partial class Replica
             // The former primary may have forwarded writes since the check. They must be durable before this copy becomes the source.
             await secondary!.DisconnectPrimaryAsync();
             await RequireFlushedAsync(CancellationToken.None);
+            await CheckBuffersAsync(spec.RecoveryPoint);
+            if (secondary.PromotionRefusal(spec.RecoveryPoint) is { } lateRefusal)
+            {
+                throw new VolumeFaultException(VolumeFaultKind.Precondition, lateRefusal);
+            }
+
             await metadata.UpdateAsync(s => s with
             {
                 Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
@@ -115,6 +117,9 @@ public sealed partial class Replica
             : metadata.Known is { NeedsBuffers: true } ? "its failover to the last checkpoint is not complete"
             : replaced is not null || metadata.Known is { Released: true, Spec.Role: Role.Primary } ? null
             : "the replica is closed");
+
+    private Task CheckBuffersAsync(RecoveryPoint point) =>
+        point == RecoveryPoint.LastCheckpoint && secondary is { } role ? role.Replica.CheckBuffersAsync() : Task.CompletedTask;
 
     private bool MayMissWrites =>
         !IsOpen ? metadata.Known is { MayMissWrites: true }

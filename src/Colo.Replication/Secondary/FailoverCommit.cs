@@ -80,7 +80,8 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             BlockStatus status = BlockStatus.Ok;
             if (isBuffered)
             {
-                status = await view.WriteAsync(buffers, piece, data, flags, zeroes);
+                // The commit reads this back. A writeback that failed unnoticed would put wrong data on the disk.
+                status = await view.WriteAsync(buffers, piece, data, flags | RequestFlags.ForceUnitAccess, zeroes);
             }
 
             if (status == BlockStatus.Ok && !(isBuffered && failed))
