@@ -25,7 +25,7 @@ select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.Simulation.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,EndToEnd}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -45,11 +45,11 @@ run_project() {
   local name=$1 limit=$2 arguments=() start=$SECONDS code=0 passed=0 failed=0 skipped=0 note=""
   ((limit > 0)) || limit=1
   [[ -n $filter ]] && arguments=(-method "$filter")
-  # The simulator's long run belongs to `make faults`.
+  # Long runs and random kills have this trait, and belong to `make faults`.
   [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- Run=faults)
-  [[ ${TESTS:-} != faults || $name != Colo.Simulation.Tests ]] || arguments+=(-trait Run=faults)
-  # Its tests mostly wait for leases and heartbeats. With one test for each of two cores, it would end long after the others.
-  [[ $name != Colo.Operator.Tests ]] || arguments+=(-maxThreads 1.5x)
+  [[ ${TESTS:-} != faults || -d tests/faults/$name ]] || arguments+=(-trait Run=faults)
+  # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
+  [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 1.5x)
   rm -f "$results/$name".{json,log,sum}
   timeout --kill-after=10 "$limit" "$(executable_of "$name")" -noColor -noLogo -result-ctrf "$results/$name.json" "${arguments[@]}" \
     >"$results/$name.log" 2>&1 </dev/null || code=$?

@@ -35,6 +35,7 @@ public sealed class ImageFile : IImageFile
     private const int Edquot = 122;
 
     private readonly SafeFileHandle handle;
+    private BlockStatus flushFailure = BlockStatus.Ok;
 
     private ImageFile(string path, SafeFileHandle handle, bool isReadOnly) =>
         (Path, this.handle, IsReadOnly) = (path, handle, isReadOnly);
@@ -105,17 +106,19 @@ public sealed class ImageFile : IImageFile
         }
     }
 
+    /// <summary>A failure is permanent, because Linux reports lost pages only once.</summary>
     public BlockStatus Flush()
     {
         try
         {
             FileSync.Flush(handle, Path);
-            return BlockStatus.Ok;
         }
         catch (Exception e) when (IsFailure(e))
         {
-            return StatusOf(e);
+            flushFailure = StatusOf(e);
         }
+
+        return flushFailure;
     }
 
     public void Dispose() => handle.Dispose();

@@ -56,14 +56,15 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
         using k8s.Kubernetes through = Cluster.Connect(kube.Server, forwarder.Address);
         ResourceClient<V1ConfigMap> maps = new(through, ResourceTypes.ConfigMaps) { RequestTimeout = TimeSpan.FromSeconds(1) };
         ObjectKey key = new("default", "one");
-        (await maps.FindAsync(key, default)).ShouldBeNull();
+        ResourceClient<V1ConfigMap> patient = new(through, ResourceTypes.ConfigMaps);
+        (await patient.FindAsync(key, default)).ShouldBeNull();
         forwarder.Silence();
         ApiException silent = await Should.ThrowAsync<ApiException>(() => maps.GetAsync(key, default));
         silent.Kind.ShouldBe(ApiErrorKind.Unreachable);
         silent.IsTransient.ShouldBeTrue();
 
         using CancellationTokenSource cancelled = new(TimeSpan.FromMilliseconds(100));
-        await Should.ThrowAsync<OperationCanceledException>(() => maps.GetAsync(key, cancelled.Token));
+        await Should.ThrowAsync<OperationCanceledException>(() => patient.GetAsync(key, cancelled.Token));
     }
 
     [Fact]

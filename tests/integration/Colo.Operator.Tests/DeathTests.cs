@@ -33,7 +33,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "faults")]
     public async Task A_guest_loses_nothing_while_operators_and_agents_are_killed_at_random()
     {
         int seed = Random.Shared.Next();

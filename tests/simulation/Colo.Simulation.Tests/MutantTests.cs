@@ -42,7 +42,7 @@ public sealed class MutantTests(ITestOutputHelper output)
 
     public static TheoryData<string> All => [.. Planted.All.Keys];
 
-    [Theory, MemberData(nameof(All))]
+    [Theory, MemberData(nameof(All)), Trait("Run", "faults")]
     public async Task The_planted_bug_is_found(string mutant)
     {
         ToolResult result = await Search.Value;

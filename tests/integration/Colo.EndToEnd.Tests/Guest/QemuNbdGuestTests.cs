@@ -8,7 +8,7 @@ public sealed class QemuNbdGuestTests : IDisposable
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
 
-    [Fact]
+    [Fact, Trait("Run", "faults")]
     public async Task A_guest_boots_writes_and_verifies_on_qemu_nbd()
     {
         string disk = directory.File("disk.raw");
