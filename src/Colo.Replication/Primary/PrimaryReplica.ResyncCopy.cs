@@ -260,7 +260,7 @@ public sealed partial class PrimaryReplica
                 }
             }
 
-            if (read != BlockStatus.IoError)
+            if (read != BlockStatus.IoError || attachment.Link.Lost.IsCompleted)
             {
                 return Fail(read, $"reading {piece} of the secondary disk: {read}");
             }

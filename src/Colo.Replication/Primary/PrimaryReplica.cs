@@ -194,7 +194,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         return errors.First;
     }
 
-    /// <summary>Opens the disk for one guest connection. The I/O methods below use a connection that never ends.</summary>
+    /// <summary>Opens the disk for one guest connection. The I/O methods below use the replica's own connection.</summary>
     public IClientDevice OpenClient() => new GuestConnection(this, serve);
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
@@ -217,6 +217,9 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         GetExtentsAsync(defaultConnection, range, extents, maxExtents);
+
+    /// <summary>From now on, the I/O methods above fail instead of waiting for a state change.</summary>
+    internal void EndOwnRequests() => defaultConnection.End();
 
     public async ValueTask DisposeAsync()
     {

@@ -263,12 +263,12 @@ public sealed class PrimaryRole
         await closing.CancelAsync();
         await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         storage.EndCommit(after: drain);
+
+        // The export and this method flush. A suspended primary may hold a flush until it is reopened.
+        await using ITimer limit = environment.Time.CreateTimer(_ => replica.EndOwnRequests(), null, drain, Timeout.InfiniteTimeSpan);
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
-        Task<BlockStatus> flush = settled ? replica.FlushAsync().AsTask() : Task.FromResult(BlockStatus.Shutdown);
-
-        // A primary that waits to be reopened holds the flush until it is disposed.
-        bool flushed = await Task.WhenAny(flush, replica.ReopenRequested) == flush && await flush == BlockStatus.Ok;
+        bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();
         await storage.DisposeAsync();

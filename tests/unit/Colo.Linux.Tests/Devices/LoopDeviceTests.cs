@@ -46,10 +46,12 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         device.BackingFile.ShouldBe(Image);
         (await Tool.RunAsync("blockdev", "--getsize64", "--getss", device.Path)).EnsureSuccess().Split('\n')
             .ShouldBe([$"{LengthBytes}", $"{BlockBytes}", ""]);
-        await using RawFile disk = RawFile.Open(device.Path);
+
+        // Not exclusive, because other tests compete for free loop devices and may briefly claim this one.
+        using SafeFileHandle disk = File.OpenHandle(device.Path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
         byte[] block = [.. Enumerable.Repeat((byte)9, BlockBytes)];
-        await disk.WriteAsync(BlockBytes, block);
-        await disk.FlushAsync();
+        await RandomAccess.WriteAsync(disk, block, BlockBytes);
+        RandomAccess.FlushToDisk(disk);
         (await File.ReadAllBytesAsync(Image)).AsSpan(BlockBytes, BlockBytes).SequenceEqual(block).ShouldBeTrue();
     }
 
