@@ -55,7 +55,9 @@ public sealed partial class SecondaryReplica
             await replica.gate.EnterAsync();
             status = HoldsCheckpoint ? await replica.view.ReadAsync(replica.buffers!, offsetBytes, destination) : BlockStatus.Shutdown;
             replica.gate.Exit();
-            return status;
+
+            // After a failed flush the disk may return older content.
+            return replica.disk is ILocalDisk { FlushFailure: not BlockStatus.Ok } ? BlockStatus.IoError : status;
         }
 
         public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)

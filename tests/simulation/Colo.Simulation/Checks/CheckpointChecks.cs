@@ -100,7 +100,8 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
         if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint)
             || checkpoint.Epoch != epoch
             || await replica.SecondaryVmDisk.ReadAsync((long)firstSector * Medium.SectorBytes, buffer) != BlockStatus.Ok
-            || replica.Epoch != epoch || world.IsDeadAgent(machine))
+            || replica.Epoch != epoch || world.IsDeadAgent(machine)
+            || machine.OpenDisk is { Reverted.Count: > 0, HasFailedFlush: false })
         {
             return;
         }
