@@ -145,7 +145,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
-            await changed.WaitAsync(token);
+            await WaitUnlessReopeningAsync(changed, token);
         }
     }
 

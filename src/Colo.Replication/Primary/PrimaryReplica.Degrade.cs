@@ -88,7 +88,7 @@ public sealed partial class PrimaryReplica
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }
 
-            await changed.WaitAsync(token);
+            await WaitUnlessReopeningAsync(changed, token);
         }
     }
 

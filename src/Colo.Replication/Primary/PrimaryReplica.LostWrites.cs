@@ -77,6 +77,15 @@ public sealed partial class PrimaryReplica
         return status == BlockStatus.Ok && IsRecovering ? BlockStatus.IoError : status;
     }
 
+    /// <summary>The owner cannot reopen the replica while one of its calls waits here.</summary>
+    private async Task WaitUnlessReopeningAsync(Task changed, CancellationToken token)
+    {
+        if (await Task.WhenAny(changed, ReopenRequested).WaitAsync(token) != changed)
+        {
+            throw Refused("the primary is being reopened to recover lost writes. Try again");
+        }
+    }
+
     private void NoteGuestWrite()
     {
         // Skip a redundant store, so that the cache line stays shared between the writers.
