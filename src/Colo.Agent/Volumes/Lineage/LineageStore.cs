@@ -53,8 +53,7 @@ public sealed class LineageStore : IReplicaLineageFiles
                 File.Delete(path);
             }
 
-            bool isThere = File.Exists(path);
-            LineageMapFile map = isThere
+            LineageMapFile map = File.Exists(path)
                 ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
                 : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
 

@@ -171,12 +171,7 @@ public sealed class SecondaryRole
     public async Task<PrimaryStorage> PromoteAsync(Term newTerm, RecoveryPoint recoveryPoint)
     {
         await MapFaultsAsync(async () => await replica.StopAsync(newTerm, failover: true, recoveryPoint));
-        await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
-        if (replica.State == ReplicationState.Done)
-        {
-            await StorePromotedAsync(metadata);
-        }
-
+        await CompletePromotionAsync(environment, metadata, replica);
         return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
     }
 
@@ -267,13 +262,18 @@ public sealed class SecondaryRole
             await replica.StopAsync(new(spec.Term), failover: true, spec.RecoveryPoint);
         }
 
-        await environment.PromotedAsync(spec, replica.PromotedDisk);
+        await CompletePromotionAsync(environment, metadata, replica);
+        return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
+    }
+
+    /// <summary>A commit that is still running stores its own end.</summary>
+    private static async Task CompletePromotionAsync(IReplicaEnvironment environment, ReplicaMetadata metadata, SecondaryReplica replica)
+    {
+        await environment.PromotedAsync(metadata.Current.Spec, replica.PromotedDisk);
         if (replica.State == ReplicationState.Done)
         {
             await StorePromotedAsync(metadata);
         }
-
-        return PrimaryStorage.Promoted(disk, replica, () => ValueTask.CompletedTask);
     }
 
     /// <summary>From here on a restart needs only the disk.</summary>
