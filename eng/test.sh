@@ -105,7 +105,7 @@ main() {
     eng/kube.sh >/dev/null
     eng/crdserver/build.sh >/dev/null
   fi
-  # It would take longer than a few tests do.
+  # A filtered run skips precompiling, which would take longer than its tests.
   [[ -n $filter ]] || eng/precompile.sh || echo "the programs could not be precompiled, so the tests will take longer"
   # The tests bring their own authorities. Each process that uses TLS would parse the machine's.
   export SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent

@@ -160,7 +160,7 @@ internal static class RecordRecovery
             && (primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
                 || WaitsWithSameContent(primary, r)));
 
-    /// <summary>A restarted primary cannot tell. But it would have begun a new generation before it served alone.</summary>
+    /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>
     private static bool WaitsWithSameContent(ObservedReplica primary, ObservedReplica secondary) =>
         primary is { State: ReplicaState.WaitingArbiter, Content.Length: > 0 } && secondary.Content == primary.Content
         && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
@@ -168,7 +168,8 @@ internal static class RecordRecovery
     /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         new[] { primary.PeerNode, input.Record?.Secondary, replicas.FirstOrDefault(r => r.IsSecondaryOf(primary.Term))?.Node }
-            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null && ReportTrust.MayBeNamed(input, n))
+            .FirstOrDefault(n => n is { Length: > 0 } && n != primary.Node && input.Replica(n) is not null
+                && ReportTrust.MayBeNamed(input, n))
         ?? (input.Candidates is null ? input.Nodes.FirstOrDefault(n => n.Node != primary.Node)?.Node : null)
         ?? "";
 

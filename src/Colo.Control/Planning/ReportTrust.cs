@@ -17,7 +17,7 @@ public static class ReportTrust
     internal static string ConsentFor(VolumeInput input, IEnumerable<string> nodes) =>
         $"{string.Join(',', nodes)}@{input.KnownRecord?.Revision ?? 0}";
 
-    /// <summary>Fixed nodes have no annotations. There, the other node is always the recorded secondary.</summary>
+    /// <summary>`coloctl local` has no annotations. There, the other node is always the recorded secondary.</summary>
     internal static string Advice(VolumeInput input, string consent) =>
         "If the record was restored from a backup and you trust this report, run " + (input.Candidates is null
             ? $"`failover --force --accept-data-loss {input.Uid}`"

@@ -203,7 +203,7 @@ public static class VolumePlanner
     }
 
     private static VolumeAction[] Reopen(VolumeInput input, VolumeDiagnosis diagnosis) =>
-        [.. new[] { OpenAgain(input, diagnosis), OpenSecondary(input.Spec, input.Record!, diagnosis) }.OfType<VolumeAction>()];
+        [.. new[] { OpenPrimary(input, diagnosis), OpenSecondary(input.Spec, input.Record!, diagnosis) }.OfType<VolumeAction>()];
 
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
     private static VolumeAction? OpenSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis)
@@ -239,7 +239,7 @@ public static class VolumePlanner
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
     /// <summary>Null if the agent is unreachable or there is nothing to open.</summary>
-    private static VolumeAction.PreparePrimary? OpenAgain(VolumeInput input, VolumeDiagnosis diagnosis) =>
+    private static VolumeAction.PreparePrimary? OpenPrimary(VolumeInput input, VolumeDiagnosis diagnosis) =>
         diagnosis.Verdict.Health == PrimaryHealth.Faulted
         && diagnosis.Primary is
             { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null }

@@ -122,7 +122,7 @@ public sealed partial class PrimaryReplica
 
     private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
-        await SecureWritesAsync(mayRecover);
+        await FlushBeforeStaleAsync(mayRecover);
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }

@@ -116,7 +116,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>Returns when the secondary may be recorded as Stale, or this primary is fenced.</summary>
     /// <param name="mayRecover">False if the secondary has had its time to take over.</param>
-    private async Task SecureWritesAsync(bool mayRecover)
+    private async Task FlushBeforeStaleAsync(bool mayRecover)
     {
         if (!IsRecordedInSync)
         {

@@ -16,7 +16,7 @@ public sealed partial class PrimaryReplica
     private readonly RequestGate repairWrites = new();
     private int isRepairing;
 
-    /// <summary>The only way to read content from the secondary. Null unless it has every acknowledged write.</summary>
+    /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
     private IReplicationLink? CompleteSecondary =>
         serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsReadable || IsRecordedInSync)
             ? secondary.Link

@@ -79,7 +79,7 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
 
-            // After a switchover. The record stays InSync, so the former primary can take over again at any moment.
+            // After a switchover. The record stays InSync, so the former primary remains a failover candidate.
             LineageVerdict.FromBitmap when isRecordedInSync && IsUnchangedSinceBase(peer) => new(AttachMode.None, AttachPlan.Equal, peer),
 
             // A map that starts at this attach would miss degraded writes that are running now.

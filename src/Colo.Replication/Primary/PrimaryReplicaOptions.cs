@@ -28,7 +28,7 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The file under the replica's device. After a failed flush it may return older content without an error.</summary>
     public ILocalDisk? Disk { get; init; }
 
-    /// <summary>The disk failed a flush before it was reopened. The guest's next flush fails, unless the secondary has the writes.</summary>
+    /// <summary>A flush failed before the last reopen. The guest's next flush fails, unless the secondary has the writes.</summary>
     public bool HasUnreportedLoss { get; init; }
 
     /// <summary>Called when that loss was reported or repaired.</summary>

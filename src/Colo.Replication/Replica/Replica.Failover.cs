@@ -87,7 +87,7 @@ public sealed partial class Replica
             {
                 Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
 
-                // A resync since the loss has repaired it.
+                // A loss needs no report if a resync has repaired it.
                 HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
             });
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);

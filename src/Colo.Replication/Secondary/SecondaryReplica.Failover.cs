@@ -62,7 +62,7 @@ public sealed partial class SecondaryReplica
     /// </summary>
     public void EndCommit(TimeSpan after) => closing.CancelAfter(after);
 
-    /// <summary>Prepares a failover to the last checkpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
+    /// <summary>Prepares a failover to LastCheckpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
     public async Task CheckBuffersAsync()
     {
         checkedAt = time.GetTimestamp();
@@ -88,7 +88,7 @@ public sealed partial class SecondaryReplica
             errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
             await TryDropCheckpointAsync();
 
-            // Also if that was not stored, because the next flush would succeed.
+            // The checkpoint is unusable even if its loss could not be stored.
             HoldsCheckpoint = false;
         }
     }
@@ -209,7 +209,7 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Retries while the guest waits, because the epoch record may be in memory only. False if the replica is closed first.</summary>
+    /// <summary>Retries while the guest waits, because the epoch record may be in memory only. False if the replica closes.</summary>
     private async Task<bool> StoreCommittedAsync()
     {
         do

@@ -58,7 +58,7 @@ public sealed class RequestTests(ColoCluster cluster)
         await answering.AnswerAsync(
             "switchover", "Accepted", "node-b is being promoted", new JsonObject { ["phase"] = "FailingOver", ["message"] = "on the way" });
         await Eventually.TrueAsync(
-            () => asking.Error.Contains("db: FailingOver: on the way", StringComparison.Ordinal), "the phase is told");
+            () => asking.Error.Contains("db: FailingOver: on the way", StringComparison.Ordinal), "the phase is printed");
         asking.Process.HasExited.ShouldBeFalse();
         await ColoCluster.PatchStatusAsync(cluster.Server, coloctl.Namespace, "db", new JsonObject
         {

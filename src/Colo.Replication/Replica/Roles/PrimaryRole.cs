@@ -68,7 +68,7 @@ public sealed class PrimaryRole
     /// <param name="files">The replica's files.</param>
     /// <param name="storage">Ownership passes to the result. If this method throws, the caller must dispose it.</param>
     /// <param name="lineage">The caller keeps ownership.</param>
-    /// <param name="start">What happened before.</param>
+    /// <param name="start">How the primary starts: after a crash, a promotion or a reopen.</param>
     /// <param name="ended">Called on any thread when the guests are disconnected and this role must be closed.</param>
     public static async Task<PrimaryRole> OpenAsync(
         IReplicaEnvironment environment,
@@ -264,7 +264,7 @@ public sealed class PrimaryRole
         await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         storage.EndCommit(after: drain);
 
-        // The export and this method flush. A suspended primary may hold a flush until it is reopened.
+        // Closing flushes the disks. A suspended primary could hold those flushes forever, so they get a time limit.
         await using ITimer limit = environment.Time.CreateTimer(_ => replica.EndOwnRequests(), null, drain, Timeout.InfiniteTimeSpan);
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;

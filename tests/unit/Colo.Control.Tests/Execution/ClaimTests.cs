@@ -118,7 +118,8 @@ public sealed class ClaimTests
         [
             new VolumeStatus
             {
-                Uid = VolumeFixture.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Degraded, Term = 1000, HighestTerm = 1000,
+                Uid = VolumeFixture.Uid, Node = "node-x", Role = Role.Primary, State = ReplicaState.Degraded,
+                Term = 1000, HighestTerm = 1000,
                 RecordId = recordId,
                 RecordRevision = 1000, SecondaryState = SecondaryState.Stale, SizeBytes = 16 << 20,
             },

@@ -61,7 +61,7 @@ public sealed class RecordTests
         volume.Record.Revision.ShouldBeGreaterThan(before.Revision);
         (volume.Record.Term, volume.Record.Primary).ShouldBe((before.Term, before.Primary));
         new[] { await GenerationAsync(volume, "node-a"), await GenerationAsync(volume, "node-b") }
-            .ShouldBe(copies, "neither copy was made anew");
+            .ShouldBe(copies, "neither copy was recreated");
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 

@@ -90,7 +90,8 @@ public sealed class ChangesOfCopiesTests
 
         Given.Plan(Given.Record(), Given.Primary(), Given.Secondary(), intent: asked).Actions.ShouldHaveSingleItem()
             .ShouldBe(new VolumeAction.DetachSecondary("node-a", 7));
-        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Secondary(), intent: asked).Actions
+        Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Secondary(), intent: asked)
+            .Actions
             .ShouldBe([
             new VolumeAction.PrepareSecondary("node-b", 7, "node-a"),
             new VolumeAction.StartSecondary("node-b", 7),

@@ -327,7 +327,7 @@ internal sealed class ModelWorld
         if (sameTerm && replace.Next.SecondaryState != SecondaryState.Syncing)
         {
             throw new InvalidOperationException(
-                $"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by somebody who cannot know");
+                $"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by the control plane");
         }
 
         bool accepted = plan.Failover is { LosesWrites: true };
