@@ -33,6 +33,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
                 VolumeAction.DetachSecondary detach => await DetachAsync(detach, token),
                 VolumeAction.ApplySettings apply => await ApplySettingsAsync(apply, token),
+                VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
+                VolumeAction.FindReplica find => await FindReplicaAsync(find, token),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
@@ -64,6 +66,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeAction.AttachSecondary a => a.Node,
         VolumeAction.DetachSecondary a => a.Node,
         VolumeAction.ApplySettings a => a.Node,
+        VolumeAction.UpdatePeer a => a.Node,
+        VolumeAction.FindReplica a => a.Node,
         VolumeAction.Checkpoint a => a.Node,
         VolumeAction.Verify a => a.Node,
         VolumeAction.CheckCandidate a => a.Node,
@@ -182,6 +186,22 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         request.Create = CreatePolicy.MustExist;
         await Client(action.Node).PrepareAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} applied the changed spec");
+    }
+
+    private async Task<ActionOutcome> UpdatePeerAsync(VolumeAction.UpdatePeer action, VolumeObservation seen, CancellationToken token)
+    {
+        PrepareRequest request = NewPrepare(action.Term, Role.Primary);
+        (request.Create, request.Peer) = (CreatePolicy.MustExist, await PeerAsync(action.SecondaryNode, seen, token));
+        await Client(action.Node).PrepareAsync(request, Options(token));
+        return ActionOutcome.Success($"{action.Node} has the new address of {action.SecondaryNode}");
+    }
+
+    private async Task<ActionOutcome> FindReplicaAsync(VolumeAction.FindReplica action, CancellationToken token)
+    {
+        PrepareRequest request = NewPrepare(term: 1, Role.Secondary);
+        request.Create = CreatePolicy.AsStored;
+        await Client(action.Node).PrepareAsync(request, Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout));
+        return ActionOutcome.Success($"{action.Node} found its replica");
     }
 
     private async Task<ActionOutcome> CheckpointAsync(VolumeAction.Checkpoint action, CancellationToken token)

@@ -38,7 +38,8 @@ public sealed record ReconcileDecision(
 {
     /// <summary>Nodes that need a finalizer, because the actions may leave data on them.</summary>
     public IEnumerable<string> Nodes => (Plan?.Actions ?? [])
-        .Where(a => a is not VolumeAction.DeleteReplica).Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal);
+        .Where(a => a is not (VolumeAction.DeleteReplica or VolumeAction.FindReplica))
+        .Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal);
 
     /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
     public ReconcileEvent StateEvent => Plan switch

@@ -105,7 +105,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         // The record may only seem lost because the cache lags. Also, an agent may have changed the record after its last report.
         if (plan.State == VolumeState.RecordLost)
         {
-            return !BacksOff(plan);
+            return plan.Actions is [VolumeAction.FindReplica] || !BacksOff(plan);
         }
 
         // Without notifications, every observation is a poll.
@@ -163,7 +163,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary || plan.State == VolumeState.PrimaryLost;
+            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary or VolumeAction.FindReplica
+                || plan.State == VolumeState.PrimaryLost;
             foreach (VolumeAction back in isRefusal ? plan.IfRefused : [])
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);

@@ -43,6 +43,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the node that it replicates to, or last did; null: unknown, or none.</summary>
     public string? PeerNode { get; init; }
 
+    /// <summary>Primary: the address that it connects to. Secondary: the address that it listens on. Empty: unknown.</summary>
+    public string ReplicationAddress { get; init; } = "";
+
     /// <summary>Primary: the error of the last attempt to attach the secondary, or empty.</summary>
     public string AttachFailure { get; init; } = "";
 
@@ -145,6 +148,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
             : Choice.Known(status.SecondaryState, SecondaryState.None),
         Connected = status.Connected,
         PeerNode = status.Peer?.Node is { Length: > 0 } peer ? peer : null,
+        ReplicationAddress = (status.Role == Role.Primary ? status.Peer?.ReplicationAddress : status.Endpoints?.Replication) ?? "",
         Suspended = status.Suspended,
         SuspendedReason = status.SuspendedReason,
         ResyncRatio = status.Resync is { TotalBytes: > 0 } resync ? (double)resync.DoneBytes / resync.TotalBytes : null,

@@ -67,7 +67,7 @@ internal static class RecordRecovery
         if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone))
             && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
-            return Wait(input, $"{reason}; waiting for {string.Join(", ", silent)}, which may hold the newest copy");
+            return Search(input, $"{reason}; waiting for {string.Join(", ", silent)}, which may hold the newest copy");
         }
 
         if (primaries is not [var primary])
@@ -75,7 +75,7 @@ internal static class RecordRecovery
             string found = replicas.Length == 0 ? "no node reports a replica; check that the pools are mounted"
                 : $"no single node is the primary of term {term}; replicas: "
                     + string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"));
-            return Wait(input, $"{reason}; {found}");
+            return Search(input, $"{reason}; {found}");
         }
 
         if (!ReportTrust.MayBePrimary(input, primary.Node) || (secondary is not null && !ReportTrust.MayBeNamed(input, secondary.Node)))
@@ -187,6 +187,17 @@ internal static class RecordRecovery
         {
             Actions = [write],
         };
+    }
+
+    /// <summary>A node that reports no replica may have a closed one: a switchover released it, or its pool was mounted late.</summary>
+    private static VolumePlan Search(VolumeInput input, string message)
+    {
+        VolumeAction[] finds =
+        [
+            .. input.Nodes.Where(n => n is { Answers: true, PoolFailingFor: null, State: ReplicaState.Absent })
+                .Select(n => new VolumeAction.FindReplica(n.Node)),
+        ];
+        return Wait(input, message) with { Actions = [.. finds.Take(1)], IfRefused = [.. finds.Skip(1)] };
     }
 
     private static VolumePlan Wait(VolumeInput input, string message) =>

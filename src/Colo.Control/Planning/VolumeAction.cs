@@ -43,6 +43,12 @@ public abstract record VolumeAction
     /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>
     public sealed record ApplySettings(string Node, long Term) : VolumeAction;
 
+    /// <summary>Sends the secondary's new address to a primary that is trying to reconnect.</summary>
+    public sealed record UpdatePeer(string Node, long Term, string SecondaryNode) : VolumeAction;
+
+    /// <summary>Opens a closed replica in its stored role, so that it reports what it holds.</summary>
+    public sealed record FindReplica(string Node) : VolumeAction;
+
     public sealed record Checkpoint(string Node, long Term, string Reason) : VolumeAction;
 
     /// <summary>Starts a verify, or applies the spec's rate limit to the running one.</summary>

@@ -93,6 +93,11 @@ public static class VolumePlanner
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
+        if (plan.Actions.Count == 0 && UsesOldAddress(record, primary, secondary))
+        {
+            plan = plan with { Actions = [new VolumeAction.UpdatePeer(primary.Node, record.Term, record.Secondary)] };
+        }
+
         if (plan.Actions.Count == 0 && LacksId(record, primary))
         {
             plan =
@@ -114,6 +119,13 @@ public static class VolumePlanner
             Unapplied = diagnosis.Unapplied,
         };
     }
+
+    /// <summary>A restarted primary reconnects by itself. It may need the secondary to recover writes.</summary>
+    private static bool UsesOldAddress(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
+        record.SecondaryState == SecondaryState.InSync && primary.IsPrimaryOf(record.Term)
+        && primary is { Suspended: true, PoolFailingFor: null, ReplicationAddress.Length: > 0 }
+        && secondary is { Role: Role.Secondary, ReplicationAddress.Length: > 0 }
+        && primary.ReplicationAddress != secondary.ReplicationAddress;
 
     /// <summary>The stored settings are not changed while a promoted primary commits its buffer.</summary>
     private static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary) =>
@@ -292,6 +304,7 @@ public static class VolumePlanner
         VolumeAction[] actions =
         [
             .. secondary.KeepsCheckpoint == !takesCheckpoints || secondary.IsVmDiskReadOnly == (input.Spec.Mode == VolumeMode.Colo)
+                || (secondary.SettingsHash is { } hash && hash != ReplicaSettings.Of(input.Spec).Hash)
                 ? [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node)]
                 : Array.Empty<VolumeAction>(),
             .. due is null ? Array.Empty<VolumeAction>() : [new VolumeAction.Checkpoint(primary.Node, record.Term, due)],

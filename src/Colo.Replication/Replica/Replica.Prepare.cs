@@ -9,6 +9,12 @@ public sealed partial class Replica
     /// <returns>True if the replica was created.</returns>
     public async Task<bool> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
     {
+        if (policy == CreatePolicy.AsStored)
+        {
+            await SerialAsync(() => OpenAsStoredAsync(token), token);
+            return false;
+        }
+
         bool created = false;
         await SerialAsync(
             async () =>
@@ -188,10 +194,12 @@ public sealed partial class Replica
         });
     }
 
-    /// <summary>Returns the new spec. Keeps the recovery point of a running promotion, and the peer if the call names none.</summary>
+    /// <summary>Returns the new spec. Keeps what is in use: the buffer, the point of a promotion, and the peer if it names none.</summary>
     private static ReplicaSpec MergeSpec(StoredReplica known, ReplicaSpec spec) => spec with
     {
         Peer = spec.Peer ?? known.Spec.Peer,
+        // The node granted this medium and size. Other settings must wait for a new buffer, which it checks again.
+        Buffer = known.Spec.Role == Role.Secondary || known.Promoting ? known.Spec.Buffer : spec.Buffer,
         RecoveryPoint = known.Promoting ? known.Spec.RecoveryPoint : spec.RecoveryPoint,
     };
 
@@ -201,6 +209,26 @@ public sealed partial class Replica
         await RecordCheck.RequireAsync(environment.RecordsOf(spec), spec, environment.NodeName, token)
             is { SecondaryState: not SecondaryState.InSync } record
         && record.Secondary == environment.NodeName;
+
+    /// <summary>Opens a replica that was released, or whose pool came late, so that a lost record can be rebuilt from its report.</summary>
+    private async Task OpenAsStoredAsync(CancellationToken token)
+    {
+        StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
+        if (IsOpen)
+        {
+            return;
+        }
+
+        if (known.Released && (await RecordCheck.ReadAsync(environment.RecordsOf(known.Spec), token))?.Revision >= known.RecordRevision)
+        {
+            // It would serve under that record, which may be a backup from before the switchover. The fault makes it report.
+            SetFault("it was released for a switchover, and the record is in doubt");
+            return;
+        }
+
+        ClearFault();
+        await OpenOrFaultAsync("to rebuild the record", () => metadata.UpdateAsync(s => s with { Released = false }));
+    }
 
     private async Task AdoptLockedAsync(string? refusal)
     {

@@ -125,7 +125,8 @@ public sealed partial class Replica
     /// <summary>Starts to accept a primary. A secondary that missed writes is reset first.</summary>
     private async Task StartSecondaryAsync(ResyncMode resync)
     {
-        if (await secondary!.NeedsResetAsync(resync))
+        bool hasNewSettings = metadata.Current is { Started: false, Spec: var spec } && spec.Buffer != spec.WantedBuffer;
+        if (await secondary!.NeedsResetAsync(resync) || hasNewSettings)
         {
             await ResetSecondaryAsync();
         }
@@ -157,7 +158,7 @@ public sealed partial class Replica
         await OpenOrFaultAsync("waiting for a resync", async () =>
         {
             files.Buffers(metadata.Current.Spec).Clear();
-            await metadata.UpdateAsync(s => s with { Started = false });
+            await metadata.UpdateAsync(s => s with { Started = false, Spec = s.Spec with { Buffer = s.Spec.WantedBuffer } });
         });
     }
 }

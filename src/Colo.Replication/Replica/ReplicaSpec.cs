@@ -35,6 +35,10 @@ public sealed record ReplicaSpec(
         Resync = new() { MaxBytesPerSecond = ResyncBytesPerSecond },
     };
 
+    /// <summary>The settings for the next buffer. <see cref="Buffer"/> describes the one in use.</summary>
+    [JsonIgnore]
+    public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);
+
     /// <summary>Sets the fields of the status that come from the spec.</summary>
     public void Fill(VolumeStatus status)
     {

@@ -376,7 +376,7 @@ public sealed class PrimaryRole
     private async Task ReattachAsync()
     {
         StoredReplica known = metadata.Current;
-        if (!known.Started || known.Stopped || known.Spec.Peer is not { } peer)
+        if (!known.Started || known.Stopped || known.Spec.Peer is null)
         {
             return;
         }
@@ -385,7 +385,7 @@ public sealed class PrimaryRole
         {
             await replica.Confirmed.WaitAsync(closing.Token);
             using PeriodicTimer timer = new(environment.Limits.RetryInterval, environment.Time);
-            while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(peer))
+            while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(metadata.Current.Spec.Peer!))
             {
                 await timer.WaitForNextTickAsync(closing.Token);
             }

@@ -43,6 +43,10 @@ internal static class AgentFaults
         File.WriteAllBytes(path, content);
     }
 
+    /// <summary>Undoes <see cref="LosePool"/> for one replica while the agent runs.</summary>
+    public static void MountLate(this AgentUnderTest agent, string uid) =>
+        Directory.Move(Path.Combine(agent.Root, "unmounted", uid), Path.Combine(agent.PoolDirectory, uid));
+
     /// <summary>Simulates a pool that was not mounted after a reboot.</summary>
     public static void LosePool(this AgentUnderTest agent)
     {

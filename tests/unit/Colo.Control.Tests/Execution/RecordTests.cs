@@ -66,6 +66,31 @@ public sealed class RecordTests
     }
 
     [Fact]
+    public async Task A_lost_record_is_rebuilt_while_the_primary_is_released_or_its_pool_is_mounted_late()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        VolumeOutcome first = await volume.UntilProtectedAsync();
+        AgentUnderTest primary = volume[volume.Record.Primary];
+        await Guest.WriteAsync(volume.GuestUri(), 0x42);
+
+        VolumeAction release = new VolumeAction.HoldWrites(primary.Node, 1);
+        (await volume.Executor().DoAsync(release, first.Seen, CancellationToken.None)).Done.ShouldBeTrue();
+        volume.Records.Delete();
+        await volume.RestartControlPlaneAsync();
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected again");
+
+        await primary.KillAsync();
+        primary.LosePool();
+        await primary.StartAsync();
+        volume.Records.Delete();
+        primary.MountLate(VolumeFixture.Uid);
+        await volume.RestartControlPlaneAsync();
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected again");
+
+        await Guest.ExpectAsync(volume.GuestUri(), 0x42);
+    }
+
+    [Fact]
     public async Task A_paused_leaders_delete_of_a_copy_that_was_taken_back_is_refused()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);

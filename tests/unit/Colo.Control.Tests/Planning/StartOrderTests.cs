@@ -5,6 +5,16 @@ namespace Colo.Control.Tests.Planning;
 public sealed class StartOrderTests
 {
     [Fact]
+    public void A_primary_that_waits_for_its_secondary_gets_its_new_address()
+    {
+        ObservedReplica waiting = Given.Primary() with { Suspended = true, Connected = false, ReplicationAddress = "10.0.0.2:9541" };
+
+        Given.Plan(Given.Record(), waiting, Given.Secondary() with { ReplicationAddress = "10.0.0.2:9541" }).Actions.ShouldBeEmpty();
+        Given.Plan(Given.Record(), waiting, Given.Secondary() with { ReplicationAddress = "10.0.0.3:9541" })
+            .Actions.ShouldBe([new VolumeAction.UpdatePeer("node-a", 7, "node-b")]);
+    }
+
+    [Fact]
     public void A_new_volume_is_recorded_once_both_agents_answer()
     {
         Given.Plan(null, Given.Empty("node-a"), Given.Silent("node-b", 1)).Actions.ShouldBeEmpty();
