@@ -43,6 +43,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             return new(null, input, seen, VolumeStatusBuilder.RecordUnreadable(request.Volume.Status, seen.RecordFault!), []);
         }
 
+        if (plan.State == VolumeState.SwitchingOver)
+        {
+            observer.SwitchoverRuns();
+        }
+
         if (plan is { State: VolumeState.Protected, Actions.Count: 0 })
         {
             // Any failure belonged to a request that has been answered since.
@@ -90,6 +95,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
+            Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,
             TrustedNodes = ReportTrust.Parse(
@@ -150,7 +156,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
             ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, decision.Seen, request.Volume.Spec, token);
             events.Add(new(outcome.Done ? action.GetType().Name : "Failed", outcome.Message, !outcome.Done));
-            settled.AddRange(RequestResults.Evaluate(plan, action, outcome) is { } judged ? [judged] : []);
+            bool isAutomatic = plan.State == VolumeState.Rebuilding && request.Intent.Resync is null;
+            settled.AddRange(!isAutomatic && RequestResults.Evaluate(plan, action, outcome) is { } judged ? [judged] : []);
             if (outcome.Written is { } written)
             {
                 observer.Remember(written);
@@ -170,6 +177,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
                 events.Add(new(undone.Done ? back.GetType().Name : "Failed", undone.Message, !undone.Done));
             }
+        }
+
+        if (deleted.Count > 0)
+        {
+            observer.CopyDeleted();
         }
 
         if (failure is null)

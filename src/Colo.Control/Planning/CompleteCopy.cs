@@ -10,7 +10,7 @@ internal static class CompleteCopy
     /// <returns>The newest complete and reachable copy other than the primary's, or null.</returns>
     public static ObservedReplica? Newest(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
-        ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsHalfResynced(secondary) ? secondary : null;
+        ObservedReplica? newest = secondary is not null && IsUsable(secondary) && !IsUnfilled(record, secondary) ? secondary : null;
         if (primary is { Answers: true, Serves: true, PoolFailingFor: null }
             || (newest is not null && record.SecondaryState == SecondaryState.InSync))
         {
@@ -31,6 +31,7 @@ internal static class CompleteCopy
         copy is { Answers: true, PoolFailingFor: null }
         && copy.State is not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted);
 
-    private static bool IsHalfResynced(ObservedReplica copy) =>
-        copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
+    private static bool IsUnfilled(VolumeRecord record, ObservedReplica copy) =>
+        copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 }
+        || (copy is { Connected: false, Content.Length: 0 } && record.SecondaryState != SecondaryState.InSync);
 }

@@ -42,6 +42,17 @@ public static class FailureDetector
     /// </summary>
     public static readonly TimeSpan MissingReplicaTimeout = TimeSpan.FromSeconds(3);
 
+    /// <summary>A primary that can reach the record resumes I/O within seconds. This leaves time for a slow API server.</summary>
+    public static readonly TimeSpan HeldTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>Finds a primary that answers and reports no fault, but will never serve. Null if there is none.</summary>
+    internal static PrimaryVerdict? Stuck(VolumeRecord record, ObservedReplica primary, Stalls stalls) =>
+        primary.IsSecondaryOf(record.Term)
+            ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
+        : stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
+            ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
+        : null;
+
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node, or null.</param>
     /// <param name="mayHoldData">The record says that the primary holds data, so a missing replica is lost and must not be created.</param>

@@ -71,6 +71,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the rate limit of the current or last verify. 0: unlimited. Null: the agent cannot verify.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
+    /// <summary>Primary: its secondary came back from a power loss, and no verify has completed since.</summary>
+    public bool VerifyWanted { get; init; }
+
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
@@ -169,6 +172,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         ResyncBytesPerSecond = status.HasResyncMaxBytesPerSecond ? status.ResyncMaxBytesPerSecond : null,
         SettingsHash = status.HasSettingsHash ? status.SettingsHash : null,
         VerifyBytesPerSecond = status.Verify?.MaxBytesPerSecond,
+        VerifyWanted = status.Verify is { Wanted: true },
         Pool = status.Pool,
         Error = status.Fault.Length > 0 ? status.Fault : status.Error?.Message,
     };

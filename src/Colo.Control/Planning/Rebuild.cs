@@ -55,7 +55,7 @@ internal static class Rebuild
     }
 
     /// <summary>False: the known generation IDs show that the primary's content does not descend from the secondary's.</summary>
-    private static bool Descends(ObservedReplica primary, ObservedReplica secondary)
+    public static bool Descends(ObservedReplica primary, ObservedReplica secondary)
     {
         string? latest = secondary.Content.Length > 0 ? secondary.Content : secondary.FormerContents.FirstOrDefault();
         return latest is null || primary.Content.Length == 0 || latest == primary.Content || primary.FormerContents.Contains(latest);

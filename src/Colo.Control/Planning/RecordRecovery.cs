@@ -9,6 +9,18 @@ namespace Colo.Control;
 /// </summary>
 internal static class RecordRecovery
 {
+    /// <summary>A former leader that wakes up ends within this time. It may not know of a failover to the secondary.</summary>
+    private static readonly TimeSpan FormerLeaderEnds = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// True if the stored record is older than the known one, or was edited by hand. An edit that only takes InSync away is harmless.
+    /// </summary>
+    public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
+        known?.Revision > stored.Revision
+        || (known is { Revision: > 0 } && known.Revision == stored.Revision
+            && ((known.Term, known.Primary, known.Secondary) != (stored.Term, stored.Primary, stored.Secondary)
+                || (stored.SecondaryState == SecondaryState.InSync && known.SecondaryState != SecondaryState.InSync)));
+
     /// <summary>Null: the record can be used, or the volume is new.</summary>
     public static string? ReasonFor(VolumeInput input)
     {
@@ -24,9 +36,11 @@ internal static class RecordRecovery
         long newest = NewestRevision(input);
         return record.Revision < newest
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
+            : Overrules(input.NewestRecord, record) ? "the record was edited"
             : record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } replica && replica.RecordId != record.RecordId
             ? $"the replica on {replica.Node} belongs to a different record"
-            : replicas.FirstOrDefault(r => r.Term > record.Term && input.TrustedNodes.Contains(r.Node)) is { } ahead
+            : replicas.FirstOrDefault(r => r.Term > record.Term && (r.Node == record.Primary || input.TrustedNodes.Contains(r.Node)))
+                is { } ahead
             ? $"an old copy of the record was restored: it has term {record.Term}, and {ahead.Node} has term {ahead.Term}"
             : null;
     }
@@ -122,8 +136,11 @@ internal static class RecordRecovery
         {
             // In a switchover the former primary is closed, and cannot be opened without the record.
             SecondaryState.InSync => HasReported(input, known.Primary)
+                && !(input.Replica(known.Primary) is { RecordedSecondary: not (null or SecondaryState.InSync) } primary
+                    && primary.RecordRevision >= known.Revision && primary.Term == known.Term)
                 && (HasReported(input, known.Secondary)
-                    || (input.IsRecordConfirmed && input.Replica(known.Secondary) is { Answers: true })),
+                    || (input.IsRecordConfirmed
+                        && (input.Replica(known.Secondary) is { Answers: true } || input.Stalls.RecordLost >= FormerLeaderEnds))),
             SecondaryState.Syncing => HasReported(input, known.Primary),
             _ => true,
         };
@@ -158,6 +175,7 @@ internal static class RecordRecovery
     private static ObservedReplica? InSyncSecondaryOf(ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term
             && (primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
+                || primary is { State: ReplicaState.Faulted, RecordedSecondary: SecondaryState.InSync }
                 || WaitsWithSameContent(primary, r)));
 
     /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>

@@ -11,6 +11,9 @@ public static class Replacement
     /// <summary>A node object that was deleted may be registered again a moment later.</summary>
     public static readonly TimeSpan GoneGrace = TimeSpan.FromSeconds(30);
 
+    /// <summary>A new copy needs time to be attached, even if replaceAfter is shorter.</summary>
+    private static readonly TimeSpan ShortestUnfilled = TimeSpan.FromMinutes(1);
+
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
@@ -27,9 +30,17 @@ public static class Replacement
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
                 _ when StaysAway(secondary, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
+                _ when StaysUnfilled(input, primary, secondary) =>
+                    $"no resync of {record.Secondary} has worked for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ => null,
             };
     }
+
+    /// <summary>For example, its pool is full or its port is blocked. A copy that may have writes of its own waits for the user.</summary>
+    internal static bool StaysUnfilled(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary) =>
+        input.Spec.Failover.ReplaceAfter.Value is var limit && limit > TimeSpan.Zero
+        && input.Stalls.SecondaryUnfilled >= limit && input.Stalls.SecondaryUnfilled >= ShortestUnfilled
+        && !IsAttached(primary) && secondary is not null && Rebuild.Descends(primary, secondary);
 
     /// <summary>Its agent is unreachable, or its pool fails its probe.</summary>
     private static bool StaysAway(ObservedReplica? secondary, TimeSpan replaceAfter) =>

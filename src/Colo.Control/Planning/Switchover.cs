@@ -51,6 +51,11 @@ public static class Switchover
             return NotReady($"{(primary.Answers ? secondary : primary).Node} does not answer");
         }
 
+        if (secondary.PoolFailingFor is not null)
+        {
+            return NotReady($"the pool of {target} fails its probe ({secondary.PoolFault})");
+        }
+
         if (!secondary.IsSecondaryOf(record.Term)
             || secondary.State is not (ReplicaState.Running or ReplicaState.Prepared or ReplicaState.Done))
         {

@@ -26,7 +26,8 @@ public static class VerifySchedule
         }
 
         return input.Intent.Verify is { } requested ? new VolumeAction.Verify(primary.Node, record.Term, requested, IsRequested: true)
-            : IsDue(input) ? new VolumeAction.Verify(primary.Node, record.Term)
+            : IsDue(input) || (primary.VerifyWanted && input.Spec.Verify.Interval.Value > TimeSpan.Zero)
+                ? new VolumeAction.Verify(primary.Node, record.Term)
             : null;
     }
 

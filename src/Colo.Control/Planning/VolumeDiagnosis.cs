@@ -40,7 +40,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request)
             : null;
-        PrimaryVerdict verdict = FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
+        PrimaryVerdict verdict = FailureDetector.Stuck(record, primary, input.Stalls)
+            ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =
             DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
         VolumeDiagnosis found = new(urgent ?? DiagnoseSecondary(input.Spec, record, primary, secondary), primary, secondary, verdict)
@@ -156,14 +157,25 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             };
         }
 
-        if (Replacement.Due(input, record, Primary, Secondary) is { } reason)
+        if (Replacement.Due(input, record, Primary, Secondary) is not { } reason)
         {
-            return Replacement.Target(input, record, out string refusal) is { } target
-                ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
-                : this with { ReplacementRefusal = $"; {reason}, and no other node fits: {refusal}", ReplacementReason = reason };
+            return WithRebuild(input, record);
         }
 
-        if (input.Intent.Resync is not { } node || State == VolumeState.Committing)
+        return Replacement.Target(input, record, out string refusal) is { } target
+            ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
+            : WithRebuild(input, record) with
+            {
+                ReplacementRefusal = $"; {reason}, and no other node fits: {refusal}",
+                ReplacementReason = reason,
+            };
+    }
+
+    private VolumeDiagnosis WithRebuild(VolumeInput input, VolumeRecord record)
+    {
+        bool staysFaulted =
+            Secondary is { State: ReplicaState.Faulted, PoolFailingFor: null } && Replacement.StaysUnfilled(input, Primary, Secondary);
+        if ((input.Intent.Resync ?? (staysFaulted ? record.Secondary : null)) is not { } node || State == VolumeState.Committing)
         {
             return this;
         }

@@ -24,7 +24,7 @@ public sealed record VolumeInput(
     public VolumeRecord? NewestRecord { get; init; }
 
     /// <summary>The newer of <see cref="Record"/> and <see cref="NewestRecord"/>. It does not depend on any report.</summary>
-    public VolumeRecord? KnownRecord => Record is null || NewestRecord?.Revision > Record.Revision ? NewestRecord : Record;
+    public VolumeRecord? KnownRecord => Record is null || RecordRecovery.Overrules(NewestRecord, Record) ? NewestRecord : Record;
 
     /// <summary>See <see cref="VolumeObserver.IsRecordConfirmed"/>.</summary>
     public bool IsRecordConfirmed { get; init; }
@@ -40,6 +40,8 @@ public sealed record VolumeInput(
 
     /// <summary>The disk size in the last status. Null: unknown.</summary>
     public ByteQuantity? DiskSizeBefore { get; init; }
+
+    public Stalls Stalls { get; init; }
 
     public VerifyStatus? Verify { get; init; }
 

@@ -144,9 +144,7 @@ public sealed partial class PrimaryReplica
                 return true;
             }
 
-            if (CompleteSecondary is not { } remote
-                || await remote.ReadAsync(piece.Offset, buffer.Memory) != BlockStatus.Ok
-                || !await WriteBackAsync(piece.Offset, buffer.Memory))
+            if (CompleteSecondary is not { } remote || !await TryMakeEqualAsync(remote, piece, buffer.Memory))
             {
                 return false;
             }
@@ -157,6 +155,26 @@ public sealed partial class PrimaryReplica
         finally
         {
             gate.Exit();
+        }
+    }
+
+    private async Task<bool> TryMakeEqualAsync(IReplicationLink remote, BlockRange piece, Memory<byte> buffer)
+    {
+        BlockStatus read = await remote.ReadAsync(piece.Offset, buffer);
+        if (read != BlockStatus.IoError || MayMissWrites || remote != CompleteSecondary)
+        {
+            return read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
+        }
+
+        // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.
+        try
+        {
+            await RepairSecondaryAsync(remote, piece);
+            return true;
+        }
+        catch (ReplicationException)
+        {
+            return false;
         }
     }
 }

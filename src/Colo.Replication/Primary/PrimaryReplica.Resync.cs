@@ -149,6 +149,8 @@ public sealed partial class PrimaryReplica
     /// <summary>Flushes both disks and takes a checkpoint before it records InSync, so that a failover finds a consistent disk.</summary>
     private async Task<bool> FinishResyncAsync(Attachment secondary)
     {
+        // A repair that ends during the flushes below is not durable yet.
+        bool wasRepairing = outOfSync.LocalFailed is { CountSet: > 0 };
         BlockStatus remote = await secondary.Link.FlushAsync();
         if (remote != BlockStatus.Ok)
         {
@@ -175,7 +177,7 @@ public sealed partial class PrimaryReplica
             outOfSync.InDoubt = null;
 
             // Ranges that this disk could not write are still only on the secondary. Keep them logged in case of another crash.
-            if (outOfSync.LocalFailed is { CountSet: > 0 })
+            if (wasRepairing || outOfSync.LocalFailed is { CountSet: > 0 })
             {
                 return !IsRecovering || await FinishAfterRepairAsync(secondary);
             }

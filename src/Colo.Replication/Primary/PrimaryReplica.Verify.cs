@@ -34,6 +34,12 @@ public sealed partial class PrimaryReplica
     /// <summary>The rate limit of the current or last verify, or 0 for none.</summary>
     public long VerifyBytesPerSecond => Volatile.Read(ref verify)?.Limit.BytesPerSecond ?? 0;
 
+    /// <summary>
+    /// The secondary came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
+    /// flushed writes, which no map names.
+    /// </summary>
+    public bool WantsVerify { get; private set; }
+
     /// <summary>Bytes that differed, in all comparisons since this replica was opened.</summary>
     public long VerifyDifferentBytes { get; private set; }
 
@@ -66,13 +72,15 @@ public sealed partial class PrimaryReplica
                     ReplicationFault.WrongState, "the secondary is not in sync, so there is nothing to compare with");
             }
 
+            bool wasWanted = WantsVerify;
+            WantsVerify = false;
             VerifyRun run = new(id, attached, LengthBytes, bytesPerSecond, time);
             Volatile.Write(ref verify, run);
-            tasks.Own(Task.Run(() => VerifyAsync(run)));
+            tasks.Own(Task.Run(() => VerifyAsync(run, wasWanted)));
         }
     }
 
-    private async Task VerifyAsync(VerifyRun run)
+    private async Task VerifyAsync(VerifyRun run, bool wasWanted)
     {
         try
         {
@@ -107,6 +115,7 @@ public sealed partial class PrimaryReplica
                 e is TimeoutException ? $"{run.Secondary.Link.PeerNode} did not answer a read of its disk in time" : e.Message);
         }
 
+        WantsVerify |= wasWanted && run.Progress.State == VerifyState.Interrupted;
         observer.VerifyEnded(run.Progress);
     }
 
@@ -136,15 +145,6 @@ public sealed partial class PrimaryReplica
             await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
             throttled = ours.BytesRead;
             stopped.ThrowIfCancellationRequested();
-        }
-
-        // Flush the repairs. The activity log covers only guest writes, so a crash of the secondary could lose them unnoticed.
-        BlockStatus flushed = run.DifferentBytes + run.RepairedBytes == 0 ? BlockStatus.Ok : await run.Secondary.Link.FlushAsync();
-        if (flushed != BlockStatus.Ok)
-        {
-            ReplicationException failure = Failed($"flushing the repaired blocks on {run.Secondary.Link.PeerNode}", flushed);
-            ForwardFailed($"verify: {failure.Message}", flushed, isFlush: true);
-            throw failure;
         }
 
         return true;
@@ -227,7 +227,7 @@ public sealed partial class PrimaryReplica
 
             run.AddDifference(block);
             VerifyDifferentBytes += block.Length;
-            await RepairSecondaryAsync(run, block);
+            await RepairSecondaryAsync(run.Secondary.Link, block);
         }
         finally
         {
@@ -251,7 +251,7 @@ public sealed partial class PrimaryReplica
                 case (BlockStatus.Ok, BlockStatus.Ok):
                     break;
                 case (BlockStatus.Ok, _):
-                    await RepairSecondaryAsync(run, grain);
+                    await RepairSecondaryAsync(run.Secondary.Link, grain);
                     run.RepairedBytes += grain.Length;
                     break;
                 case (_, BlockStatus.Ok):
@@ -286,7 +286,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task RepairSecondaryAsync(VerifyRun run, BlockRange block)
+    private async Task RepairSecondaryAsync(IReplicationLink link, BlockRange block)
     {
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)block.Length);
         BlockStatus read = await local.ReadAsync(block.Offset, buffer.Memory);
@@ -302,8 +302,10 @@ public sealed partial class PrimaryReplica
             throw Failed("flushing the primary disk", flushed);
         }
 
-        string what = $"copying {block} to {run.Secondary.Link.PeerNode}";
-        BlockStatus sent = await SendAsync(run, block, buffer, what);
+        string what = $"copying {block} to {link.PeerNode}";
+        BlockStatus sent = await SendAsync(link, block, buffer, what);
+        // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
+        sent = sent == BlockStatus.Ok ? await FlushSecondaryAsync(link) : sent;
         if (sent == BlockStatus.Ok)
         {
             return;
@@ -311,14 +313,13 @@ public sealed partial class PrimaryReplica
 
         // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that
         // the next resync copies it.
-        ForwardFailed($"verify: {what}: {sent}", sent);
+        ForwardFailed($"verify: {what}: {sent}", sent, isFlush: true);
         await UntilNotSuspendedAsync();
         throw Failed(what, sent);
     }
 
-    private async Task<BlockStatus> SendAsync(VerifyRun run, BlockRange block, PooledBuffer content, string what)
+    private async Task<BlockStatus> SendAsync(IReplicationLink link, BlockRange block, PooledBuffer content, string what)
     {
-        IReplicationLink link = run.Secondary.Link;
         Task<BlockStatus> sent = (content.Span.IsAllZero()
             ? ZeroFallback.WriteZeroesAsync(link, block, RequestFlags.MayUnmap)
             : link.WriteAsync(block.Offset, content.Memory)).AsTask();

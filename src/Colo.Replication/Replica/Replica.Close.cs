@@ -127,14 +127,14 @@ public sealed partial class Replica
         await store.DisposeAsync();
     }
 
-    /// <summary>False if there is a disk whose state file is missing or damaged.</summary>
+    /// <summary>False if there is a disk whose state file is missing, damaged or unreadable.</summary>
     private async Task<bool> IsReadableAsync()
     {
         try
         {
             return (await metadata.GetOrLoadAsync()) is not null || !files.HasDisk;
         }
-        catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.Damaged)
+        catch (Exception e) when (e is VolumeFaultException { Kind: VolumeFaultKind.Damaged } or IOException)
         {
             return false;
         }

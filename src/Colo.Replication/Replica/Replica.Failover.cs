@@ -19,7 +19,8 @@ public sealed partial class Replica
 
         RequireTerm(term, mayRaise: true);
         await CheckBuffersAsync(recoveryPoint);
-        string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss) ?? (acceptDataLoss ? null : await OlderCopyRefusalAsync(token));
+        string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss)
+            ?? (acceptDataLoss ? EmptyCopyRefusal : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
@@ -101,6 +102,7 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Failed, $"promotion failed: {e.Message}", e);
         }
 
+        ClearFault();
         TimeSpan took = environment.Time.GetElapsedTime(start);
         primary.PromotedIn(took);
         log.Promoted(uid, term, spec.RecoveryPoint, took.TotalMilliseconds);
@@ -125,6 +127,13 @@ public sealed partial class Replica
         !IsOpen ? metadata.Known is { MayMissWrites: true }
         : lineage is { Record.MayMissWrites: true }
             && (secondary is null || environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout);
+
+    /// <summary>A user accepts the loss of recent writes, not of the whole disk. A QEMU primary assigns no generation.</summary>
+    private string? EmptyCopyRefusal =>
+        lineage is { Record: { Current.IsNone: true, History.Count: 0 } }
+        && metadata.Known is { IsAcceptedByUser: false, Spec.PlainExportName.Length: 0 }
+            ? "this copy was never filled. To use it anyway, write the volume's UID into the file accept-disk and restart the agent"
+            : null;
 
     private async Task<string?> OlderCopyRefusalAsync(CancellationToken token)
     {

@@ -113,6 +113,8 @@ internal sealed class ArbiterClient(
                 await RevertFalseInSyncAsync(record, token);
                 if (current is { SecondaryState: SecondaryState.InSync } && record.SecondaryState != SecondaryState.InSync)
                 {
+                    // An edit keeps the revision. This primary must raise it before it degrades, so that the edit cannot be undone.
+                    uncertain = true;
                     Remember(record);
                 }
 

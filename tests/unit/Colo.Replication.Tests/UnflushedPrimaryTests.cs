@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication.Tests.Kit;
 using Colo.Testing;
@@ -43,6 +44,39 @@ public sealed class UnflushedPrimaryTests
 
         pair.ShouldBeEqual();
         pair.A.Disk.Content[..(1 << 20)].IndexOfAnyExcept((byte)0x41).ShouldBe(-1);
+    }
+
+    [Fact]
+    public async Task Only_a_secondary_that_lost_power_needs_a_verify()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await LoseSecondaryAsync(pair);
+        await pair.SyncAsync(pair.A, pair.B);
+        pair.A.Primary.WantsVerify.ShouldBeFalse();
+
+        pair.B.Life = "after a reboot";
+        await LoseSecondaryAsync(pair);
+        await pair.B.Lineage.CheckLifeAsync();
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.A.Primary.WantsVerify.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task A_bad_sector_of_the_secondary_does_not_block_the_repair_after_a_failed_write()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Fault = (op, offset) => op == "read" && offset == 1 << 20 ? BlockStatus.IoError : BlockStatus.Ok;
+        pair.B.Secondary.KeepsCheckpoint = false;
+        await pair.A.Primary.CheckpointAsync(pair.A.Primary.Term);
+        pair.A.Disk.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
+        (await pair.A.Primary.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.IoError);
+        pair.A.Disk.Fault = null;
+
+        await Eventually.TrueAsync(() => pair.A.Primary.HasAllContent, "the repair has ended");
+
+        pair.A.Primary.ServeState.ShouldBe(ServeState.Replicating);
+        pair.ShouldBeEqual();
     }
 
     private static async Task LoseSecondaryAsync(LineagePair pair)

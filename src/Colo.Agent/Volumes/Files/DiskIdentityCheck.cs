@@ -25,6 +25,11 @@ internal static class DiskIdentityCheck
 
     public static async Task RequireAsync(ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
     {
+        if (!paths.HasDisk && !Directory.EnumerateFiles(paths.Directory).Contains(paths.Disk, StringComparer.Ordinal))
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Damaged, $"{paths.Disk} does not exist");
+        }
+
         FileIdentity found = FileIdentity.Of(paths.Disk);
         if ((Contradiction(metadata.Current, found) ?? ChangeOfThisBoot(paths, metadata.Current, found) ?? OlderCopyAccepted(paths))
             is { } contradiction)

@@ -152,6 +152,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string SetAside()
     {
+        // The directory is gone if the pool got a new disk.
+        Create();
         string kept = SetAsideReplicas.Keep(Directory, uid, TimeProvider.System.GetUtcNow());
 
         // The buffers and the rollback guard in tmpfs are useless without the state.

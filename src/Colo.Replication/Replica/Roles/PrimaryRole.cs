@@ -234,6 +234,7 @@ public sealed class PrimaryRole
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
         status.ResyncMaxBytesPerSecond = replica.ResyncBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
+        status.Verify.Wanted = replica.WantsVerify;
         if (status.SecondaryState == SecondaryState.InSync)
         {
             status.BytesOutOfSync = 0;

@@ -372,6 +372,7 @@ public sealed class SecondaryRole
         // A hung disk must not block this handshake forever. Blocked handshakes would use up the limit that all volumes share.
         Task cut = exports?.DisconnectAsync() ?? Task.CompletedTask;
         await Task.WhenAny(cut, Task.Delay(environment.Limits.PeerTimeout, environment.Time, token));
+        StartStaleWatch();
         return "the secondary missed writes and is preparing for a resync; try again";
     }
 

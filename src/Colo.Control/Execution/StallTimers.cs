@@ -1,0 +1,46 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>How long a volume has made no progress although its agents answer. Measured by the observer's clock.</summary>
+/// <param name="RecordLost">The record is missing or outdated.</param>
+/// <param name="PrimaryHeld">The primary holds I/O, and the record is readable, unchanged and says InSync.</param>
+/// <param name="SecondaryUnfilled">The primary serves, and no resync of the secondary lasts.</param>
+public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled);
+
+internal sealed class StallTimers(TimeProvider time)
+{
+    /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
+    private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
+
+    private (object? Subject, long Since) lost, held, attached, unfilled;
+
+    /// <param name="record">Null if it is unreadable or in doubt.</param>
+    public Stalls Update(VolumeRecord? record, bool isLost, IReadOnlyList<ObservedReplica> replicas)
+    {
+        ObservedReplica? primary = replicas.FirstOrDefault(r => r.Node == record?.Primary);
+        ObservedReplica? secondary = replicas.FirstOrDefault(r => r.Node == record?.Secondary);
+        bool isInSync = record is { SecondaryState: SecondaryState.InSync };
+        bool isSteady = Measure(ref attached, primary is { Connected: true }, primary?.PeerNode) >= SteadyResync;
+        bool isUnfilled = !isInSync && !isSteady && primary is { Serves: true } && secondary is { Answers: true };
+        return new(
+            Measure(ref lost, isLost, subject: this),
+            Measure(ref held, isInSync && primary is { Suspended: true }, record),
+            Measure(ref unfilled, isUnfilled, secondary?.Node));
+    }
+
+    /// <summary>How long the condition has held for the same subject.</summary>
+    private TimeSpan Measure(ref (object? Subject, long Since) timer, bool holds, object? subject)
+    {
+        if (holds && subject is not null && subject.Equals(timer.Subject))
+        {
+            return time.GetElapsedTime(timer.Since);
+        }
+
+        timer = (holds ? subject : null, time.GetTimestamp());
+        return TimeSpan.Zero;
+    }
+
+    /// <summary>A new copy gets the full time.</summary>
+    public void CopyDeleted() => unfilled = default;
+}

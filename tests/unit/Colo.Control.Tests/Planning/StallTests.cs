@@ -1,0 +1,87 @@
+using Colo.Contracts;
+
+namespace Colo.Control.Tests.Planning;
+
+/// <summary>Faults that never heal while every agent answers. None of them needs a person.</summary>
+public sealed class StallTests
+{
+    private static readonly TimeSpan Long = TimeSpan.FromHours(1);
+    private static readonly VolumeRecord Record = Given.Record() with { RecordId = "r1", Initialized = true, Revision = 12 };
+    private static readonly VolumeRecord Stale = Record with { SecondaryState = SecondaryState.Stale };
+    private static readonly ObservedReplica Degraded = Given.Primary(stage: ReplicaState.Degraded) with { Connected = false };
+
+    [Fact]
+    public void A_primary_that_cannot_reach_the_record_is_replaced_by_its_secondary()
+    {
+        VolumeInput input = Given.Input(Record, Given.Primary() with { Suspended = true, Connected = false }, Given.Secondary());
+
+        VolumePlanner.Plan(input).Actions.ShouldBeEmpty();
+        Written(input with { Stalls = new() { PrimaryHeld = Long } }).Primary.ShouldBe("node-b");
+    }
+
+    [Fact]
+    public void A_secondary_that_cannot_be_filled_moves_unless_it_has_writes_of_its_own()
+    {
+        Dictionary<string, PoolFacts> pools = new() { ["default"] = new(1L << 40) };
+        VolumeInput input = Given.Input(Stale, Degraded, Given.Secondary()) with
+        {
+            Candidates = [.. "abc".Select(n => new NodeFacts($"node-{n}") { AgentAnswers = true, Pools = pools })],
+        };
+        VolumeInput stalled = input with { Stalls = new() { SecondaryUnfilled = Long } };
+
+        VolumePlanner.Plan(input).State.ShouldBe(VolumeState.Unattached);
+        Written(stalled).Secondary.ShouldBe("node-c");
+        VolumePlanner.Plan(stalled with { Nodes = [Degraded with { Content = "a" }, Given.Secondary() with { Content = "b" }] })
+            .State.ShouldBe(VolumeState.Unattached);
+    }
+
+    [Fact]
+    public void A_secondary_that_stays_faulted_is_rebuilt_in_place_if_there_is_no_third_node()
+    {
+        VolumeInput input = Given.Input(Stale, Degraded, Given.Secondary(stage: ReplicaState.Faulted));
+
+        VolumePlanner.Plan(input).State.ShouldBe(VolumeState.SecondaryUnprepared);
+        VolumePlanner.Plan(input with { Stalls = new() { SecondaryUnfilled = Long } })
+            .Actions.ShouldBe([new VolumeAction.DeleteReplica("node-b", 7, Stale)]);
+    }
+
+    [Fact]
+    public void A_lost_record_is_restored_beside_a_dead_secondary_only_by_the_leader_that_confirmed_it()
+    {
+        VolumeInput input =
+            Given.Input(null, Given.Primary(), Given.Silent("node-b", 60)) with { NewestRecord = Record, HighestRevision = 12 };
+        VolumeInput stalled = input with { Stalls = new() { RecordLost = Long } };
+
+        VolumePlanner.Plan(input with { IsRecordConfirmed = true }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(stalled).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(stalled with { IsRecordConfirmed = true })
+            .Actions.ShouldBe([new VolumeAction.CreateRecord(Record with { Revision = 13 })]);
+    }
+
+    [Fact]
+    public void An_edit_of_the_record_promotes_no_stale_copy() =>
+        Written(Given.Input(Record, Given.Silent("node-a", 60), Given.Secondary()) with { NewestRecord = Stale })
+            .ShouldBe(Stale with { Revision = 13 });
+
+    [Fact]
+    public void Swapped_roles_or_a_lowered_term_are_repaired_by_a_leader_that_never_saw_the_true_record()
+    {
+        Written(Given.Input(Record with { Primary = "node-b", Secondary = "node-a" }, Given.Primary(), Given.Secondary()))
+            .Primary.ShouldBe("node-a");
+        Written(Given.Input(Record with { Term = 3 }, Given.Primary(), Given.Secondary())).Term.ShouldBe(7);
+    }
+
+    [Fact]
+    public void A_forced_failover_prefers_a_complete_older_copy_to_one_that_was_never_filled()
+    {
+        VolumeInput input = Given.Input(
+            Stale, Given.Silent("node-a", 60), Given.Secondary(stage: ReplicaState.Prepared) with { Connected = false },
+            intent: new() { Failover = new(7, ForceUid: Given.Uid, AcceptDataLoss: true) });
+
+        Written(input with { Nodes = [.. input.Nodes, Given.Secondary() with { Node = "node-c", Content = "old" }] })
+            .Primary.ShouldBe("node-c");
+    }
+
+    private static VolumeRecord Written(VolumeInput input) =>
+        VolumePlanner.Plan(input).Actions.OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next;
+}
