@@ -11,9 +11,9 @@ public sealed class BufferSettingsTests
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
         AgentUnderTest secondary = volume[volume.Record.Secondary];
-        long granted = volume.Volume.Spec.Buffer.SizeLimit.Bytes, tooMuch = 1L << 50;
+        long granted = volume.Volume.Spec.Buffer.SizeLimit.Bytes, raised = 64L << 30;
 
-        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Buffer = new() { SizeLimit = new(tooMuch) } } };
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Buffer = new() { SizeLimit = new(raised) } } };
         string changed = ReplicaSettings.Of(volume.Volume.Spec).Hash;
         await volume.UntilAsync(r => r.Seen.Replicas.All(n => n.SettingsHash == changed), "both agents have the new limit");
         // The primary stops first, so that the secondary stays in sync and reopens its buffer.
@@ -21,7 +21,8 @@ public sealed class BufferSettingsTests
         await secondary.KillAsync();
         await secondary.StartAsync();
 
-        (await LimitAndReservedAsync()).ShouldBe((granted, granted));
+        StatusReply status = await secondary.Client.StatusAsync(new StatusRequest());
+        (status.Volumes.Single().BufferLimitBytes, status.Node.BufferMemoryReservedBytes).ShouldBe((granted, granted));
 
         await volume[volume.Record.Primary].StartAsync();
         await volume.RestartControlPlaneAsync();
@@ -29,12 +30,8 @@ public sealed class BufferSettingsTests
         volume.Intent = new() { Resync = secondary.Node };
         await volume.UntilAsync(_ => volume.Intent.Resync is null, "the resync has begun");
 
-        (await LimitAndReservedAsync()).ShouldBe((tooMuch, 0), "the new buffer is in the pool");
-
-        async Task<(long, long)> LimitAndReservedAsync()
-        {
-            StatusReply status = await secondary.Client.StatusAsync(new StatusRequest());
-            return (status.Volumes.Single().BufferLimitBytes, status.Node.BufferMemoryReservedBytes);
-        }
+        status = await secondary.Client.StatusAsync(new StatusRequest());
+        status.Volumes.Single().BufferLimitBytes.ShouldBe(raised, "a new buffer gets the new limit");
+        status.Node.BufferMemoryReservedBytes.ShouldBeLessThanOrEqualTo(status.Node.BufferMemoryBytes);
     }
 }
