@@ -41,7 +41,6 @@ public sealed class BufferPool
 
     public long RentedBytes => Volatile.Read(ref rentedBytes);
 
-    /// <summary>Total size of rented and idle buffers.</summary>
     public long HeldBytes => Volatile.Read(ref heldBytes);
 
     /// <summary>Returns an uninitialised buffer, or null if the limit is reached or other callers are waiting.</summary>
@@ -131,7 +130,6 @@ public sealed class BufferPool
         return buffer;
     }
 
-    /// <summary>Frees idle buffers, largest first, until the new one fits.</summary>
     private bool MakeRoom(long cost)
     {
         if (rentedBytes + cost > LimitBytes)

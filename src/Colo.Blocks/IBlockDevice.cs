@@ -45,7 +45,6 @@ public enum BlockStatus
     /// <summary>EPERM: the device is read-only.</summary>
     NotPermitted = 1,
 
-    /// <summary>EIO: the disk or the connection to it failed.</summary>
     IoError = 5,
 
     OutOfMemory = 12,

@@ -1,6 +1,5 @@
 namespace Colo.Blocks;
 
-/// <summary>A disk of this machine that this process has open.</summary>
 public interface ILocalDisk : IBlockDevice
 {
     /// <summary>

@@ -1,6 +1,5 @@
 namespace Colo.Blocks;
 
-/// <summary>A device that tracks which client sent each request.</summary>
 public interface IMultiClientDevice : IBlockDevice
 {
     /// <summary>

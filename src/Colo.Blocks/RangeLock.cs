@@ -43,7 +43,6 @@ public sealed class RangeLock
         }
     }
 
-    /// <summary>The ranges that are held or waited for at this moment.</summary>
     public void CopyTo(ICollection<BlockRange> ranges)
     {
         lock (gate)

@@ -12,7 +12,6 @@ internal static class CalledAs
 
     public static bool PluginCompletion => Program == "kubectl_complete-colo";
 
-    /// <summary>The command name to show in messages.</summary>
     public static string Command => Plugin || PluginCompletion ? "kubectl colo" : "coloctl";
 
     /// <summary>

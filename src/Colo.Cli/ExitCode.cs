@@ -1,6 +1,5 @@
 namespace Colo.Cli;
 
-/// <summary>Documented in the help of `coloctl` and `coloctl local`.</summary>
 public static class ExitCode
 {
     public const int Ok = 0;
@@ -20,7 +19,6 @@ public static class ExitCode
     public const int Different = 5;
 }
 
-/// <summary>An error that is printed without a stack trace and sets the exit code.</summary>
 public sealed class CommandException(int code, string message) : Exception(message)
 {
     public int Code { get; } = code;

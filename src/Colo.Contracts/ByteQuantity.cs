@@ -100,7 +100,6 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>, ICompara
         return (Bytes / best.Factor).ToString(CultureInfo.InvariantCulture) + best.Suffix;
     }
 
-    /// <summary>Rounds for display: <c>1.4 GiB</c>.</summary>
     public string ToDisplayString()
     {
         string[] units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];

@@ -7,7 +7,6 @@ public static class Printable
     public static string Of(string text) =>
         text.AsSpan().ContainsAnyExceptInRange(' ', '~') ? string.Concat(text.Select(c => IsUnsafe(c) ? '?' : c)) : text;
 
-    /// <summary>Also truncates the text to <paramref name="maxLength"/>.</summary>
     public static string Of(string text, int maxLength) =>
         text.Length <= maxLength ? Of(text) : Of(text[..(char.IsHighSurrogate(text[maxLength - 1]) ? maxLength - 1 : maxLength)]) + "...";
 

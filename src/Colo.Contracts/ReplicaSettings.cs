@@ -32,7 +32,6 @@ public sealed record ReplicaSettings
 
     public VerifySpec Verify { get; init; } = new();
 
-    /// <summary>The text that the operator sent.</summary>
     public string Json { get; private init; } = "";
 
     /// <summary>

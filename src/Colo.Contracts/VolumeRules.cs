@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Contracts;
 
-/// <summary>A rule for a spec, in C# and in CEL.</summary>
 /// <param name="Path">The field that the error names, such as <c>failover.heartbeatTimeout</c>.</param>
 /// <param name="Cel">
 /// The rule for the CRD, in which <c>self</c> is the spec with its defaults. Null if the schema enforces the rule.
@@ -21,7 +20,6 @@ public sealed record VolumeRule(string Path, string? Cel, string Message, Func<R
 public sealed record VolumeChangeRule(
     string Path, string Cel, string Message, Func<ReplicatedVolumeSpec, ReplicatedVolumeSpec, bool> Holds);
 
-/// <summary>All rules of a volume: those from the attributes of its fields, and those that no attribute can express.</summary>
 public static partial class VolumeRules
 {
     /// <summary>A DNS label, which is also a valid file name and NBD export name.</summary>

@@ -35,7 +35,6 @@ public sealed class DeviceDirectory
     /// <summary>Makes the disk a block device, or serves the one that a former process made for it.</summary>
     /// <param name="name">The name of the link. At most <see cref="DescriptorSocket.MaxNameBytes"/> in UTF-8.</param>
     /// <param name="disk">Not owned.</param>
-    /// <returns>The path of the link.</returns>
     /// <exception cref="IOException">This machine has no FUSE or no loop devices, or this process may not use them. Or a device of this
     /// name was detached and programs still use it.</exception>
     public Task<string> AttachAsync(string name, IBlockDevice disk) => FileThread.RunAsync(() => Attach(name, disk));

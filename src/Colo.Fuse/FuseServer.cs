@@ -6,7 +6,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Fuse;
 
-/// <summary>Serves one disk as the only file of a FUSE file system.</summary>
 internal sealed class FuseServer
 {
     /// <summary>
@@ -38,7 +37,6 @@ internal sealed class FuseServer
     private volatile bool hasWritten;
 
     /// <param name="disk">Not owned.</param>
-    /// <param name="channels">Each channel gets a reader thread.</param>
     /// <param name="memory">May contain requests of the previous process.</param>
     /// <param name="isNew">True if no process has served this file system before.</param>
     public FuseServer(

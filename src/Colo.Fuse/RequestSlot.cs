@@ -20,7 +20,6 @@ internal sealed class RequestSlot
     private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter awaiter;
 
     /// <param name="channel">The kernel accepts a reply only on the channel of its request.</param>
-    /// <param name="memory">Holds the headers, followed by the data.</param>
     public RequestSlot(FuseServer server, SlotQueue queue, FuseChannel channel, Memory<byte> memory)
     {
         (this.server, Queue, this.channel, this.memory) = (server, queue, channel, memory);

@@ -5,7 +5,6 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Fuse;
 
-/// <summary>A loop device whose file this process serves.</summary>
 internal sealed class ServedDevice : IDisposable
 {
     /// <summary>Another process may take a free loop device first.</summary>

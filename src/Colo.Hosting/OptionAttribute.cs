@@ -25,21 +25,18 @@ public sealed class OptionAttribute(string value, string description) : Attribut
     public string PodVariable { get; init; } = "";
 }
 
-/// <summary>The properties of this property are options too.</summary>
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class OptionGroupAttribute(string prefix = "") : Attribute
 {
     public string Prefix { get; } = prefix;
 }
 
-/// <summary>The options of a program, after each value was checked on its own.</summary>
 public interface IProgramOptions
 {
     /// <summary>Contradictions between options. Each message names the options.</summary>
     IEnumerable<string> Faults();
 }
 
-/// <summary>The options cannot be used. Each message names its option and what that allows.</summary>
 public sealed class OptionsException(IReadOnlyList<string> faults, Exception? cause = null) : Exception(string.Join("; ", faults), cause)
 {
     public OptionsException(string fault, Exception? cause = null)

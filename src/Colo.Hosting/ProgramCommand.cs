@@ -27,8 +27,6 @@ public sealed class ProgramCommand<T>
 
     public RootCommand Root { get; }
 
-    /// <summary>Parses the options. Uses the environment of the process by default.</summary>
-    /// <exception cref="OptionsException">Lists all invalid options.</exception>
     public T Read(IReadOnlyList<string> arguments, IDictionary? environment = null) => Read(Root.Parse(arguments), environment);
 
     public async Task<int> RunAsync(string[] arguments, Func<T, Task> run)

@@ -10,7 +10,6 @@ internal sealed class ProgramOption
 {
     private readonly OptionAttribute attribute;
 
-    /// <summary>The chain of properties from the options object to this one.</summary>
     private readonly PropertyInfo[] path;
 
     private ProgramOption(PropertyInfo[] path, string prefix, OptionAttribute attribute, object defaults)
@@ -60,7 +59,6 @@ internal sealed class ProgramOption
         }
     }
 
-    /// <summary>Splits the text of an environment variable, where several values are separated by commas.</summary>
     public string[] Split(string text) => IsRepeatable ? text.Split(',') : [text];
 
     /// <returns>An error message that names the option, or null.</returns>

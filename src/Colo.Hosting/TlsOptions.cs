@@ -34,7 +34,6 @@ public class TlsOptions
 
     public string CaPath => Or(CaFile, "ca.crt");
 
-    /// <summary>Files that must exist when the program starts.</summary>
     protected virtual (string Option, string Path)[] Needed =>
         [("--tls-certificate-file", CertificatePath), ("--tls-key-file", KeyPath), ("--tls-ca-file", CaPath)];
 

@@ -67,7 +67,6 @@ public sealed class AtomicFile
 
     public bool Exists => ReadBytes() is not null;
 
-    /// <summary>Replaces the content and returns its sequence.</summary>
     /// <param name="syncName">If false, the directory is not synced, so a power cut may restore the previous content.</param>
     /// <exception cref="StateFileException">The existing file is unreadable and was left unchanged, or the write failed. After a failed
     /// write the file has the old or the new content.</exception>
@@ -298,7 +297,6 @@ public sealed class AtomicFile
             : (second, 1);
     }
 
-    /// <summary>Returns header and content, or null if they are invalid.</summary>
     private static byte[]? ImageAt(byte[] file, int at)
     {
         ReadOnlySpan<byte> rest = file.AsSpan(at);

@@ -65,7 +65,6 @@ internal sealed class DirectTransfer(FileDescriptor descriptor, int offsetAlignm
         return BlockStatus.Ok;
     }
 
-    /// <summary>Reads the first and the last block of the window if the write covers them only partly.</summary>
     private BlockStatus ReadPartialBlocks(Window window, Span<byte> blocks)
     {
         BlockStatus status = BlockStatus.Ok;

@@ -56,14 +56,12 @@ public static class Directories
         }
     }
 
-    /// <summary>Renames a file within its directory, replacing the target.</summary>
     public static void Rename(string from, string to)
     {
         File.Move(from, to, overwrite: true);
         RequireSync(Path.GetDirectoryName(Path.GetFullPath(to))!);
     }
 
-    /// <summary>Moves a directory within its file system.</summary>
     public static void Move(string from, string to)
     {
         Directory.Move(from, to);

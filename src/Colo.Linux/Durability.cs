@@ -50,7 +50,6 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
         }
     }
 
-    /// <summary>Syncs without joining a group.</summary>
     public BlockStatus Sync()
     {
         if (Failure != BlockStatus.Ok)

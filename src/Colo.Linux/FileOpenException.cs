@@ -7,7 +7,6 @@ public enum FileOpenError
     AlreadyExists,
     AccessDenied,
 
-    /// <summary>Another process (or this one) holds the lock.</summary>
     Locked,
 
     /// <summary>The kernel itself uses the block device (mounted, swap, another exclusive opener).</summary>

@@ -39,7 +39,6 @@ public static class PrivateDirectory
     /// Checks that no other user can replace files in the directory. Its parents are not checked. A directory that does not exist is
     /// accepted. So is one with the sticky bit, where each user can remove only their own files.
     /// </summary>
-    /// <returns>Its mode.</returns>
     public static UnixFileMode Require(string path)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
@@ -84,5 +83,4 @@ public static class PrivateDirectory
         new($"{path} {what}, who could read or replace the files in it. Remove it, or correct its owner and mode");
 }
 
-/// <summary>Another user can read or replace what is in a directory. The message names the directory and the user.</summary>
 public sealed class UnsafeDirectoryException(string message) : IOException(message);

@@ -39,7 +39,6 @@ public static class PrivateFile
     /// </summary>
     /// <param name="path">Its directory is created if it is missing.</param>
     /// <param name="text">ASCII.</param>
-    /// <exception cref="IOException">The text was not replaced.</exception>
     public static void Replace(string path, string text)
     {
         Directories.Create(Path.GetDirectoryName(path)!);

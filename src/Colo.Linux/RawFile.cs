@@ -53,7 +53,6 @@ public sealed class RawFile : ILocalDisk
     public static RawFile Open(string path, RawFileOptions? options = null) =>
         RawFileOpener.Open(path, options ?? RawFileOptions.Default);
 
-    /// <summary>Creates a sparse file and opens it; with <paramref name="preallocate"/> its space is reserved.</summary>
     /// <exception cref="FileOpenException">The file exists or does not fit. No partial file remains.</exception>
     public static RawFile Create(string path, long lengthBytes, bool preallocate = false, RawFileOptions? options = null) =>
         RawFileOpener.Create(path, lengthBytes, preallocate, options ?? RawFileOptions.Default);

@@ -9,10 +9,8 @@ public enum StateFileError
 
     WrongKind,
 
-    /// <summary>Written by a newer program.</summary>
     UnknownVersion,
 
-    /// <summary>Older than what is known to have been written.</summary>
     RolledBack,
 }
 
@@ -24,6 +22,5 @@ public sealed class StateFileException(StateFileError error, string path, string
 
     public string Path { get; } = path;
 
-    /// <summary>Its file system is full.</summary>
     public bool IsNoSpace => InnerException?.HResult is Native.Errno.ENOSPC or Native.Errno.EDQUOT;
 }

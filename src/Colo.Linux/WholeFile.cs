@@ -55,7 +55,6 @@ public static class WholeFile
         }
     }
 
-    /// <summary>Also deletes the temporary file and the reserve.</summary>
     public static void Delete(string path)
     {
         File.Delete(Temporary(path));

@@ -27,7 +27,6 @@ public interface IImageFile : IDisposable
     BlockStatus Flush();
 }
 
-/// <summary>An image file on a file system, read and written through the page cache.</summary>
 public sealed class ImageFile : IImageFile
 {
     private const int Enospc = 28;
@@ -52,7 +51,6 @@ public sealed class ImageFile : IImageFile
         return new(path, File.OpenHandle(path, FileMode.Open, access, FileShare.ReadWrite | FileShare.Delete), readOnly);
     }
 
-    /// <summary>Creates an empty file in place of any that has this name. Only this user can read it.</summary>
     public static ImageFile Create(string path) => new(path, PrivateFile.Create(path), isReadOnly: false);
 
     public BlockStatus Read(long offsetBytes, Span<byte> destination)

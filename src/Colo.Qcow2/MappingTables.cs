@@ -49,7 +49,6 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
     private readonly List<L2Slice> ring = [];
     private int next;
 
-    /// <summary>Offset in the file of the L2 table that maps a disk offset, or 0.</summary>
     public long TableOffset(long diskOffset) => (long)(Volatile.Read(ref l1[geometry.L1Index(diskOffset)]) & L2Entry.OffsetMask);
 
     /// <summary>Links an L2 table, after the L1 entry was written to the file.</summary>

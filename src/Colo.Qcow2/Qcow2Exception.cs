@@ -4,7 +4,6 @@ public enum Qcow2Fault
 {
     NotQcow2,
 
-    /// <summary>A version, a feature, encryption, compression or an external data file that this project does not read.</summary>
     Unsupported,
 
     /// <summary>The image is read-only, because it does not have the layout of a checkpoint buffer.</summary>
@@ -27,7 +26,6 @@ public enum Qcow2Fault
     Io,
 }
 
-/// <summary>An image is rejected. The message names the file, the offset and what is allowed.</summary>
 public sealed class Qcow2Exception(Qcow2Fault fault, string path, long offsetBytes, string message)
     : Exception($"{path}: at byte {offsetBytes}: {message}")
 {

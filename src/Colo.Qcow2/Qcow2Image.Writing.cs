@@ -312,7 +312,6 @@ public sealed partial class Qcow2Image
         return status;
     }
 
-    /// <summary>The slice that maps an offset. Creates the L2 table if there is none.</summary>
     private BlockStatus LoadForWriting(long offset, out L2Slice slice)
     {
         if (mapping.TableOffset(offset) == 0)

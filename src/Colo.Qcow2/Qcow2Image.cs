@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Qcow2;
 
-/// <summary>The name of a backing file and its format, as QEMU reads them from the header.</summary>
 /// <param name="Path">At most 1023 bytes of UTF-8. Relative to the directory of the image.</param>
 /// <param name="Format">"raw" or "qcow2".</param>
 public sealed record Qcow2Backing(string Path, string Format);

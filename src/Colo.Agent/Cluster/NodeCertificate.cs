@@ -125,7 +125,6 @@ public sealed class NodeCertificate(
         PrivateFile.Replace(tls.CertificatePath, certificate);
     }
 
-    /// <returns>The certificate as PEM.</returns>
     private async Task<string> RequestAsync(ECDsa key, CancellationToken token)
     {
         CertificateRequest request = new($"CN={CertificateNames.Agent}", key, HashAlgorithmName.SHA256);

@@ -12,7 +12,6 @@ public enum NodeLeaseState
     None,
     Held,
 
-    /// <summary>The API server did not answer, or refused.</summary>
     Failing,
 
     /// <summary>Another running agent with this node name holds the Lease.</summary>

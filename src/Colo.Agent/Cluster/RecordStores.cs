@@ -3,7 +3,6 @@ using Colo.Replication;
 
 namespace Colo.Agent.Cluster;
 
-/// <summary>Selects the store of a volume's record: a file (coloctl local) or the volume's Kubernetes object.</summary>
 public sealed class RecordStores(ClusterAccess cluster)
 {
     /// <summary>Without a Kubernetes client, the store of an object always fails. Guest I/O is then held, not lost.</summary>

@@ -46,7 +46,6 @@ public static class ListenerLimits
     public static readonly TimeSpan PingInterval = TimeSpan.FromSeconds(10);
     public static readonly TimeSpan PingAnswer = TimeSpan.FromSeconds(10);
 
-    /// <summary>The key in a connection's items for the action that makes it irreplaceable.</summary>
     private static readonly object LeaveReplaceable = new();
 
     public static void Apply(KestrelServerLimits limits)

@@ -41,7 +41,6 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
     public bool IsOperator(X509Certificate2? certificate) =>
         certificate is not null && CertificateNames.RefusalOfOperator(certificate, operators) is null;
 
-    /// <summary>Returns why the peer is not the agent of the node, or null. Without a node, any agent passes.</summary>
     public string? RefusalOfAgent(NbdPeer peer, string? node = null) => Report(
         peer.Certificate is not null
             ? CertificateNames.Refusal(peer.Certificate, agents, node, options.Tls.NodeNamesRequired)
@@ -59,13 +58,11 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
     public string? RefusalOfSecondary(X509Certificate2 certificate, string node) =>
         CertificateNames.Refusal(certificate, agents, node.Length == 0 ? null : node, options.Tls.NodeNamesRequired);
 
-    /// <summary>Returns why the peer may not open the volume (NAME.NAMESPACE) over TCP, or null.</summary>
     public string? RefusalOfGuest(NbdPeer peer, string volume) => Report(FindRefusalOfGuest(peer, volume), Guest, peer.Address);
 
     /// <summary>For listing exports. Does not log or count a rejection.</summary>
     public bool MayOpen(NbdPeer peer, string volume) => FindRefusalOfGuest(peer, volume) is null;
 
-    /// <summary>Counts a rejected certificate. Logs it with a rate limit.</summary>
     public void Refused(string where, string peer, string reason)
     {
         refusals.AddOrUpdate(where, 1, static (_, count) => count + 1);

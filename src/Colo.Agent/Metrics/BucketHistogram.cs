@@ -21,7 +21,6 @@ internal sealed class BucketHistogram
         labels,
         new HistogramConfiguration { Buckets = [.. LatencyBuckets.UpperBounds.Select(b => b.TotalSeconds)] });
 
-    /// <summary>Adds what the source has counted since the last copy.</summary>
     public void Copy(object source, IReadOnlyList<long> now, string[] labels)
     {
         if (now.Count == 0)
@@ -46,7 +45,6 @@ internal sealed class BucketHistogram
         }
     }
 
-    /// <summary>Removes every series that starts with these labels.</summary>
     public void Forget(string[] labels)
     {
         foreach (string[] child in histogram.GetAllLabelValues().Where(v => v.AsSpan(0, labels.Length).SequenceEqual(labels)).ToArray())

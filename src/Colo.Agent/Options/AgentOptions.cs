@@ -3,7 +3,6 @@ using Colo.Hosting;
 
 namespace Colo.Agent.Options;
 
-/// <summary>The options of colo-agent. They are read once at start, and checked before anything listens.</summary>
 public sealed partial class AgentOptions : IProgramOptions
 {
     [Option("NAME", "name of this node in Kubernetes (required)", PodVariable = "NODE_NAME")]

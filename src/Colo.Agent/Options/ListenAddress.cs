@@ -3,7 +3,6 @@ using System.Net;
 
 namespace Colo.Agent.Options;
 
-/// <summary>An IP address and port (0: any free one), or a unix socket.</summary>
 public sealed record ListenAddress(IPEndPoint? Tcp, string? UnixPath)
 {
     private const string UnixPrefix = "unix:";

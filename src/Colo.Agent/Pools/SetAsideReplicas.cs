@@ -24,7 +24,6 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff";
     private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
-    /// <returns>The new directory.</returns>
     public static string Keep(string directory, string uid, DateTimeOffset now)
     {
         string folder = Path.Combine(Path.GetDirectoryName(directory)!, Folder);
@@ -34,7 +33,6 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         return kept;
     }
 
-    /// <summary>Deletes the replicas that are due, and returns their directories. Measures the free space after each.</summary>
     public static IEnumerable<string> Clean(string pool, DateTimeOffset now, Func<double> freeRatio)
     {
         string folder = Path.Combine(pool, Folder);

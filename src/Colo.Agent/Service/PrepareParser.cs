@@ -6,7 +6,6 @@ using Colo.Replication;
 
 namespace Colo.Agent.Service;
 
-/// <summary>Validates gRPC requests. Every error names the field and its allowed values.</summary>
 public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
 {
     private const int BlockBytes = 4096;

@@ -74,7 +74,6 @@ public sealed class StatusBroadcaster
         }
     }
 
-    /// <summary>One stream; dispose it when the stream ends.</summary>
     public sealed class Watcher(StatusBroadcaster broadcaster, string uid) : IDisposable
     {
         private readonly HashSet<string> changed = new(StringComparer.Ordinal);

@@ -21,7 +21,6 @@ internal static class ClusterStatusCommand
     /// <summary>The displayed ages change even without a watch event.</summary>
     private static readonly TimeSpan Redraw = TimeSpan.FromSeconds(1);
 
-    /// <summary>Interval between checks for a running operator while nothing else changes.</summary>
     private static readonly TimeSpan CheckOperatorEvery = TimeSpan.FromSeconds(15);
 
     public static Command Create()

@@ -39,10 +39,8 @@ internal sealed class ClusterVolume
         !ulong.TryParse(other.resource.ResourceVersion, NumberStyles.None, CultureInfo.InvariantCulture, out ulong others) ||
         mine >= others;
 
-    /// <summary>Creation time, by the API server's clock.</summary>
     public DateTimeOffset? Created => resource.Metadata.CreationTimestamp is { } at ? new DateTimeOffset(at.ToUniversalTime()) : null;
 
-    /// <summary>Null if parsing failed. See <see cref="Problem"/>.</summary>
     public ReplicatedVolume? Volume { get; }
 
     public string? Problem { get; }

@@ -28,7 +28,6 @@ internal sealed class OperatorLease
     public static async Task<OperatorLease> LookAsync(ClusterConnection cluster, CancellationToken token) =>
         new(cluster, await ReadAsync(cluster, token));
 
-    /// <returns>A message, and true if an operator runs (null: unknown).</returns>
     public async Task<(bool? Runs, string Sentence)> EvaluateAsync(CancellationToken token)
     {
         IReadOnlyList<V1Lease>? now = await ReadAsync(cluster, token);

@@ -20,7 +20,6 @@ internal enum RequestProgress
     Replaced,
 }
 
-/// <summary>Watches a volume until a request has a result. Retries if the watch fails.</summary>
 internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest request, ClusterVolume before, TextWriter progress)
 {
     /// <summary>The operator writes the annotation and the status in two steps.</summary>

@@ -11,8 +11,6 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
     /// <summary>Null: all namespaces.</summary>
     public string? Scope => AllNamespaces ? null : Client.Cluster.Namespace;
 
-    /// <returns>Exactly one volume if a name was given.</returns>
-    /// <exception cref="CommandException">The read failed, or the named volume does not exist.</exception>
     public async Task<IReadOnlyList<ClusterVolume>> ReadAsync(CancellationToken token) => Name is null
         ? await Client.ListAsync(Scope, token)
         : [await VolumeLookup.FindAsync(Client, Name, AllNamespaces, token)];

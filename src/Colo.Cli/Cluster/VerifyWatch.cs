@@ -14,7 +14,6 @@ internal static class VerifyWatch
     private static readonly TimeSpan AppearsWithin = TimeSpan.FromSeconds(60);
 
     /// <param name="limit">Null: no timeout.</param>
-    /// <exception cref="CommandException">The verify did not complete, or timed out.</exception>
     public static async Task<int> UntilEndedAsync(
         VolumeClient client, ClusterVolume volume, string id, TimeSpan? limit, CancellationToken token)
     {

@@ -5,7 +5,6 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>ReplicatedVolumes of one cluster. Failures come as <see cref="CommandException"/>s, in one sentence each.</summary>
 internal sealed class VolumeClient
 {
     public const string Plural = "replicatedvolumes";
@@ -31,7 +30,6 @@ internal sealed class VolumeClient
         await resources.FindAsync(new ObjectKey(@namespace, name), token) is { } found ? new ClusterVolume(found) : null);
 
     /// <param name="namespace">Null: all namespaces.</param>
-    /// <returns>The volumes, sorted by namespace and name.</returns>
     public Task<IReadOnlyList<ClusterVolume>> ListAsync(string? @namespace, CancellationToken token) =>
         ClusterFault.ExplainedAsync(Cluster, async () =>
         Sorted((await resources.ListAsync(new ListOptions { Namespace = @namespace }, token)).Items));
@@ -41,7 +39,6 @@ internal sealed class VolumeClient
         new ClusterVolume(
             await resources.MergePatchAsync(new ObjectKey(volume.Namespace, volume.Name), mergePatch, subresource: null, token)));
 
-    /// <summary>Creates an informer. The caller starts it.</summary>
     /// <param name="namespace">Null: all namespaces.</param>
     /// <param name="name">Null: all volumes.</param>
     public Informer<JsonObject> Follow(string? @namespace, string? name) => new(

@@ -4,7 +4,6 @@ using k8s.Models;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>An Event about a volume. Repeats are combined and counted.</summary>
 internal sealed record ClusterEvent(
     DateTimeOffset Time, DateTimeOffset First, int Count, string Type, string Namespace, string Volume, string VolumeUid, string Reason,
     string Message);

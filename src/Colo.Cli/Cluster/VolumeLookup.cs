@@ -29,7 +29,6 @@ internal static class VolumeLookup
         return await client.FindAsync(client.Cluster.Namespace, name, token) ?? throw await MissingAsync(client, name, token);
     }
 
-    /// <summary>Builds an error that lists the volumes that the user may see.</summary>
     public static async Task<CommandException> MissingAsync(VolumeClient client, string name, CancellationToken token)
     {
         string @namespace = client.Cluster.Namespace;

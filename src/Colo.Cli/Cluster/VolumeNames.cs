@@ -3,7 +3,6 @@ using System.CommandLine.Completions;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>Completes the name of a volume from the cluster that the command line names so far.</summary>
 internal static class VolumeNames
 {
     /// <summary>Short, because the user waits at the prompt. --timeout overrides it.</summary>

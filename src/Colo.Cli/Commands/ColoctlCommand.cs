@@ -18,7 +18,6 @@ internal static class ColoctlCommand
           5  verify found differences and repaired them
         """;
 
-    /// <summary>Runs a command line and returns the exit code.</summary>
     public static async Task<int> RunAsync(string[] args)
     {
         RootCommand root = Create();

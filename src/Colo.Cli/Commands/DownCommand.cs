@@ -3,7 +3,6 @@ using Colo.Cli.Local;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>`coloctl local down`: stops the control loop, then the agents, then deletes their data.</summary>
 internal static class DownCommand
 {
     public static Command Create()

@@ -6,9 +6,6 @@ using Colo.Control;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>
-/// `coloctl local up`: starts two agents, the embedded arbiter and a control loop, then waits until the volumes are Protected.
-/// </summary>
 internal static class UpCommand
 {
     private static readonly string[] Nodes = ["node-a", "node-b"];
@@ -76,7 +73,6 @@ internal static class UpCommand
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
         loop.Start(Environment.ProcessPath!, ["local", "control", "--dir", layout.Root]);
 
-    /// <summary>Starts the agents and replaces any running control loop.</summary>
     private static async Task StartAsync(
         LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {

@@ -4,13 +4,11 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>Polls the control loop until a condition holds, and prints each change of phase.</summary>
 internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
     /// <returns>The volumes once the condition holds. Null on timeout.</returns>
-    /// <exception cref="CommandException">The control loop is not running, or the volume does not exist.</exception>
     public async Task<IReadOnlyList<VolumeReport>?> UntilAsync(
         string? name, Func<ReplicatedVolumeStatus, bool> wanted, TimeSpan bound, CancellationToken token)
     {

@@ -46,7 +46,6 @@ public sealed class AgentProcess
         process.Start(binary, arguments);
     }
 
-    /// <exception cref="CommandException">The agent exited or timed out. The message includes the end of its log.</exception>
     public async Task WaitUntilAnsweringAsync(CancellationToken token)
     {
         using AgentConnection connection = new("unix:" + layout.AgentSocket(agent.Node));

@@ -62,7 +62,6 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
     }
 
     /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>.</summary>
-    /// <returns>False if the process was not running.</returns>
     public async Task<bool> StopAsync(TimeSpan timeout, CancellationToken token)
     {
         if (Pid is not { } pid)

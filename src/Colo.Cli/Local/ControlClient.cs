@@ -5,7 +5,6 @@ namespace Colo.Cli.Local;
 
 public sealed class ControlClient(LocalLayout layout)
 {
-    /// <returns>Null if no control loop is listening.</returns>
     public async Task<ControlReply?> TryAskAsync(ControlRequest request, CancellationToken token)
     {
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);

@@ -13,14 +13,12 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
     /// <summary>The target node of a switchover. Null: the current secondary.</summary>
     public string? To { get; init; }
 
-    /// <summary>The ID of a verify in status.verify.</summary>
     public string? Id { get; init; }
 
     /// <summary>The control loop fills in the term.</summary>
     public FailoverRequest? Failover { get; init; }
 }
 
-/// <param name="Done">False: it failed or was refused, and <paramref name="Message"/> says why.</param>
 public sealed record ControlReply(bool Done, string Message)
 {
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];

@@ -24,7 +24,6 @@ public sealed class LocalLayout
 
     public string Root { get; }
 
-    /// <summary>The directory for sockets.</summary>
     public string Run { get; }
 
     public string MemoryBuffers { get; }
@@ -33,7 +32,6 @@ public sealed class LocalLayout
 
     public string Lock => Path.Combine(Root, "lock");
 
-    /// <summary>The embedded arbiter's records.</summary>
     public string Records => Path.Combine(Root, "record");
 
     public string ControlSocket => Path.Combine(Run, "control.sock");

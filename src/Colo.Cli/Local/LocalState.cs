@@ -22,8 +22,6 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 
     public IEnumerable<string> Pools => Volumes.Select(v => v.Manifest.Spec.StoragePool).Append("default").Distinct(StringComparer.Ordinal);
 
-    /// <exception cref="CommandException">The file exists but is unusable.</exception>
-    /// <exception cref="UnsafeDirectoryException">Another user can modify the installation.</exception>
     public static LocalState? Load(LocalLayout layout)
     {
         layout.RequireOwn();

@@ -2,7 +2,6 @@ namespace Colo.Cli.Local;
 
 public sealed record VolumeEvent(DateTimeOffset Time, string Kind, string Message);
 
-/// <summary>Keeps and logs the latest events of a volume. Recent duplicates are dropped.</summary>
 public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter log)
 {
     private const int Kept = 30;

@@ -1,6 +1,5 @@
 namespace Colo.Cli.Status;
 
-/// <summary>Spans of time as kubectl shows them: the two largest units.</summary>
 internal static class Age
 {
     public static string Ago(TimeSpan elapsed) => elapsed < TimeSpan.FromSeconds(1) ? "now" : Span(elapsed) + " ago";

@@ -7,7 +7,6 @@ using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Cli.Status;
 
-/// <summary>Renders one volume in sections, like `kubectl cnpg status`. All text is escaped.</summary>
 public static class StatusView
 {
     private const int BarWidth = 30;
@@ -15,7 +14,6 @@ public static class StatusView
     /// <summary>`coloctl events` and the log show older events.</summary>
     private const int EventsShown = 8;
 
-    /// <param name="wide">Also shows conditions, finalizers and all events.</param>
     public static void Render(IAnsiConsole console, VolumeReport report, DateTimeOffset now, bool wide = false)
     {
         ReplicatedVolume volume = report.Volume;

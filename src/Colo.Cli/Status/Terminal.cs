@@ -16,7 +16,6 @@ internal static class Terminal
 
     public static bool IsTerminal => !Console.IsOutputRedirected && Environment.GetEnvironmentVariable("TERM") != "dumb";
 
-    /// <summary>Returns the text that <paramref name="render"/> draws, with the colours that the output would have.</summary>
     public static string Capture(Action<IAnsiConsole> render, int width)
     {
         using StringWriter text = new(CultureInfo.InvariantCulture) { NewLine = "\n" };

@@ -32,12 +32,10 @@ internal static class VerifyOutcome
     }
 }
 
-/// <summary>Prints the progress of a verify whenever the text changes.</summary>
 internal sealed class VerifyProgressLine(string volume, TextWriter progress)
 {
     private string last = "";
 
-    /// <returns>True if the verify with this ID has ended.</returns>
     public bool HasEnded(VerifyStatus? latest, string id)
     {
         if (latest is null || latest.Id != id)

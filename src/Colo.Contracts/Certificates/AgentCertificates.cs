@@ -7,6 +7,5 @@ public static class AgentCertificates
     /// <summary>An agent is a server, and also a client of its secondaries.</summary>
     public static IReadOnlyList<string> Usages { get; } = ["digital signature", "server auth", "client auth"];
 
-    /// <summary>The only DNS name in the certificate.</summary>
     public static string NameOf(string node) => $"{node}.{CertificateNames.Agent}";
 }

@@ -18,7 +18,6 @@ public static class CertificateNames
     /// <summary>A guest over TCP; its subject is NAME.NAMESPACE of its volume.</summary>
     public const string Guest = "colo-guest";
 
-    /// <summary>Accepts every certificate of the CA.</summary>
     public const string Any = "*";
 
     /// <summary>id-kp-clientAuth (RFC 5280, 4.2.1.12).</summary>
@@ -63,7 +62,6 @@ public static class CertificateNames
         return holds ? null : $"{IsFor(names)}, but must be for {Needed(roles, subject, subjectRequired)}";
     }
 
-    /// <summary>True if the certificate is limited to certain subjects of these roles.</summary>
     public static bool NamesSubject(X509Certificate2 certificate, IReadOnlyCollection<string> roles) =>
         !roles.Contains(Any, StringComparer.Ordinal) && roles.Any(role => SubjectsOf(Of(certificate), role).Any());
 

@@ -22,7 +22,6 @@ public sealed class CertificateSet
 
     public DateTime NotAfter => Leaf.NotAfter.ToUniversalTime();
 
-    /// <exception cref="CryptographicException">A PEM text is invalid, or the key does not match the certificate.</exception>
     public static CertificateSet Parse(string certificatePem, string keyPem, string authorityPem)
     {
         X509Certificate2Collection chain = [];

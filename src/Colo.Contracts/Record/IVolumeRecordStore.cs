@@ -17,7 +17,6 @@ public readonly record struct RecordChange(bool Done, VolumeRecord? Current)
 /// </remarks>
 public interface IVolumeRecordStore
 {
-    /// <summary>Location of the record, for messages.</summary>
     string Location { get; }
 
     Task<VolumeRecord?> ReadAsync(CancellationToken token);

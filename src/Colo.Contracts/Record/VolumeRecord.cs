@@ -93,7 +93,6 @@ public sealed record VolumeRecord
 
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 
-    /// <summary>Returns the record after a failover or switchover.</summary>
     /// <param name="successor">The new primary. It is the current secondary, unless a user forces an older replica into service.</param>
     /// <param name="former">
     /// State of the former primary. It may stay InSync, because the new primary records Stale before it acknowledges an unreplicated

@@ -200,7 +200,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         return [.. body, .. HashName, .. Hash(body), .. End];
     }
 
-    /// <exception cref="InvalidDataException">The file is damaged or has a newer format.</exception>
     private static void RequireSeal(ReadOnlySpan<byte> file, string path)
     {
         int bodyLength = file.Length - HashName.Length - HashCharacters - End.Length;

@@ -106,7 +106,6 @@ internal sealed class MappingReader
         }
     }
 
-    /// <summary>Adds an error at the field, or at the mapping if the field is absent.</summary>
     public void AddError(string field, string message) =>
         AddError(fields.TryGetValue(field, out (Mark Mark, YamlNode Value) found) ? found.Value.Start : start, PathOf(field), message);
 

@@ -1,6 +1,5 @@
 namespace Colo.Contracts.Yaml;
 
-/// <summary>Reads every <see cref="SpecField"/>, then checks <see cref="VolumeRules"/>. Adds what is wrong to the errors.</summary>
 internal sealed class SpecReader(List<ManifestError> errors)
 {
     private readonly Dictionary<string, (MappingReader Section, string Name)> locations = new(StringComparer.Ordinal);

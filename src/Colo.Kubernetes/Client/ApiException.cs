@@ -16,7 +16,6 @@ public enum ApiErrorKind
     /// <summary>409. The object has changed since it was read.</summary>
     Conflict,
 
-    /// <summary>409 with reason AlreadyExists.</summary>
     AlreadyExists,
 
     /// <summary>422. Validation or a test of a JSON patch failed.</summary>
@@ -58,7 +57,6 @@ public sealed class ApiException : IOException
 
     public TimeSpan? RetryAfter { get; init; }
 
-    /// <summary>A retry of the same request may succeed.</summary>
     public bool IsTransient => Kind is ApiErrorKind.Unreachable or ApiErrorKind.Unavailable or ApiErrorKind.TooManyRequests;
 
     internal static ApiErrorKind KindOf(int status, string? reason) => status switch

@@ -20,6 +20,5 @@ public sealed class Resource<T>(V1ObjectMeta metadata, T value)
 
 public sealed record ResourceList<T>(IReadOnlyList<Resource<T>> Items, string ResourceVersion)
 {
-    /// <summary>Objects that could not be parsed as <typeparamref name="T"/>.</summary>
     public IReadOnlyList<UnreadableObject> Unreadable { get; init; } = [];
 }

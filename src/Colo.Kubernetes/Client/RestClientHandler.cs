@@ -2,7 +2,6 @@ using System.Globalization;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Counts requests by code and method. Sets the connection's timeouts before the first request.</summary>
 internal sealed class RestClientHandler : DelegatingHandler
 {
     private static readonly TimeSpan PingDelay = TimeSpan.FromSeconds(5);

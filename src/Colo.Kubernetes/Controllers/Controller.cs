@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Runs workers that reconcile the keys of a queue. A failed reconcile is logged and retried with backoff.</summary>
 public sealed class Controller(WorkQueue queue, IReconciler reconciler, ControllerOptions options, TimeProvider time, ILogger log)
 {
     /// <summary>Runs until cancelled, then waits for the running reconciles.</summary>

@@ -2,7 +2,6 @@ namespace Colo.Kubernetes;
 
 public sealed record ControllerOptions
 {
-    /// <summary>Label of its metrics and logs.</summary>
     public required string Name { get; init; }
 
     public int Workers { get; init; } = 4;

@@ -31,7 +31,6 @@ public sealed class WorkQueue : IDisposable
         delayed = new DelayedKeys(time, Add);
     }
 
-    /// <summary>Label of its metrics.</summary>
     public string Name { get; }
 
     public int Depth => ready.Reader.Count;
@@ -81,7 +80,6 @@ public sealed class WorkQueue : IDisposable
         delayed.Add(key, TimeSpan.FromMilliseconds(whole * (1 + (options.Jitter * Random.Shared.NextDouble()))));
     }
 
-    /// <summary>Resets the backoff of the key.</summary>
     public void Forget(ObjectKey key)
     {
         lock (guard)
@@ -90,7 +88,6 @@ public sealed class WorkQueue : IDisposable
         }
     }
 
-    /// <summary>How often the key failed since it last succeeded.</summary>
     public int Failures(ObjectKey key)
     {
         lock (guard)

@@ -1,6 +1,5 @@
 namespace Colo.Kubernetes;
 
-/// <summary>The exponential backoff of a key that failed.</summary>
 public sealed record WorkQueueOptions
 {
     public TimeSpan BaseDelay { get; init; } = TimeSpan.FromMilliseconds(100);

@@ -49,7 +49,6 @@ public sealed class Informer<T>
     /// </summary>
     public event Action<ResourceChange<T>>? Changed;
 
-    /// <summary>Raised for each version of an object that cannot be parsed.</summary>
     public event Action<UnreadableObject>? Unreadable;
 
     /// <summary>Completes when the first list is cached and <see cref="Changed"/> was raised for it.</summary>
@@ -161,7 +160,6 @@ public sealed class Informer<T>
         }
     }
 
-    /// <summary>Decides whether the next attempt resumes the watch or lists again.</summary>
     private void HandleFailure(ApiException e)
     {
         if (e.Kind == ApiErrorKind.Expired)

@@ -18,7 +18,6 @@ public sealed record InformerOptions
     /// <summary>A watch without events for this long is reopened. A healthy one gets a bookmark every minute.</summary>
     public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(90);
 
-    /// <summary>Timeout for one page of a list, and for opening a watch.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     public TimeSpan MinBackoff { get; init; } = TimeSpan.FromMilliseconds(200);

@@ -2,7 +2,6 @@ using System.Buffers;
 
 namespace Colo.Kubernetes;
 
-/// <summary>Reads the events of one watch response. Disposing it closes the request.</summary>
 internal sealed class WatchStream<T> : IAsyncDisposable
 {
     private const int FirstBytes = 16 * 1024;
@@ -120,7 +119,6 @@ internal sealed class WatchStream<T> : IAsyncDisposable
             throw new ApiException(ApiErrorKind.Malformed, $"a watch of {type.Plural} sent a line above {MaxLineBytes} bytes");
         }
 
-        // Grow the buffer for a long line. Otherwise move the unread bytes to its start.
         byte[] target = length > buffer.Length / 2 ? ArrayPool<byte>.Shared.Rent(buffer.Length * 2) : buffer;
         buffer.AsSpan(start, length).CopyTo(target);
         if (target != buffer)

@@ -130,7 +130,6 @@ public sealed class LeaderElectionService
         }
     }
 
-    /// <summary>Renews until leadership is lost or the token is cancelled, and returns the reason.</summary>
     private async Task<string> RenewAsync(CancellationToken stop)
     {
         while (true)

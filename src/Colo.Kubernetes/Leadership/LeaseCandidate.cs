@@ -34,7 +34,6 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
     public bool IsHolderGone =>
         seen?.Value.Spec?.HolderIdentity is { Length: > 0 } holder && options.IsHolderGone(holder, time.GetElapsedTime(seenSince));
 
-    /// <summary>Returns false if another candidate holds the Lease or the request failed.</summary>
     public async Task<bool> TryAcquireAsync(CancellationToken token)
     {
         try

@@ -8,7 +8,6 @@ internal sealed class SeenEvent
 
     public string? EventName { get; set; }
 
-    /// <summary>Its node in the LRU list.</summary>
     public required LinkedListNode<EventKey> Place { get; init; }
 }
 
@@ -44,7 +43,6 @@ internal sealed class EventSeries(EventRecorderOptions options, TimeProvider tim
         return seen;
     }
 
-    /// <summary>A token bucket for each object.</summary>
     public bool MaySend(EventKey key)
     {
         long now = time.GetTimestamp();

@@ -6,7 +6,6 @@ namespace Colo.Kubernetes;
 
 public enum StatusWriteOutcome
 {
-    /// <summary>The status was up to date, so nothing was sent.</summary>
     Unchanged,
 
     Written,

@@ -6,10 +6,8 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>A message of a <see cref="DescriptorSocket"/>: open files and the name of their device.</summary>
 public sealed record NamedDescriptors(string Name, IReadOnlyList<SafeFileHandle> Descriptors) : IDisposable
 {
-    /// <summary>Marks the end of a sequence of messages.</summary>
     public static NamedDescriptors End { get; } = new("", []);
 
     public bool IsEnd => Name.Length == 0;
@@ -40,7 +38,6 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 
     public static Socket CreateSocket() => new(AddressFamily.Unix, SocketType.Seqpacket, ProtocolType.Unspecified);
 
-    /// <exception cref="SocketException">There is no such socket, or no process listens on it.</exception>
     public static DescriptorSocket Connect(string path)
     {
         Socket socket = CreateSocket();
@@ -57,7 +54,6 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
     }
 
     /// <summary>The receiver gets duplicates: the sender keeps its own.</summary>
-    /// <exception cref="IOException">The other side has closed the socket.</exception>
     public void Send(NamedDescriptors message)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(message.Descriptors.Count, MaxDescriptors);

@@ -16,7 +16,6 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
 
     public SafeFileHandle Descriptor => descriptor;
 
-    /// <exception cref="IOException">/dev/fuse is missing, or this user may not open it.</exception>
     public static FuseChannel Open()
     {
         const string Path = "/dev/fuse";
@@ -40,7 +39,6 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
         return clone;
     }
 
-    /// <summary>Waits for a request and reads it.</summary>
     /// <param name="buffer">Large enough for every request: otherwise the kernel fails those that do not fit.</param>
     /// <returns>False: the file system has ended.</returns>
     public bool Receive(Span<byte> buffer)
@@ -64,7 +62,6 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
         return true;
     }
 
-    /// <param name="unique">The number of the request.</param>
     /// <param name="errno">0: it succeeded.</param>
     /// <param name="body">Empty if it failed.</param>
     /// <exception cref="IOException">The kernel does not accept the answer, which is an error of this program.</exception>

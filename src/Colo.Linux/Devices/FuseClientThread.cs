@@ -13,7 +13,6 @@ public static class FuseClientThread
     /// <summary>One thread at a time: each has copies of the descriptors of all other file systems.</summary>
     private static readonly Lock Turn = new();
 
-    /// <summary>Waits until the call has returned.</summary>
     /// <param name="channels">All channels of the file system that the call uses.</param>
     /// <param name="call">It must close each descriptor that it opens. Other threads cannot use it, and do not see when it closes one of
     /// theirs.</param>

@@ -45,7 +45,6 @@ public readonly record struct LoopDevice(int Number)
         return number >= 0 ? new LoopDevice(number) : throw Errno.LastError("there is no free loop device");
     }
 
-    /// <summary>Attaches a file, with direct I/O.</summary>
     /// <param name="file">May be closed afterwards.</param>
     /// <param name="blockBytes">The logical block size: a power of two from 512 to the page size.</param>
     /// <param name="maxDirtyBytes">How much written data of this device may wait in the page cache. Linux before 6.2 knows only a share

@@ -16,7 +16,6 @@ public sealed unsafe class SharedMemory : MemoryManager<byte>
     private byte* start;
 
     /// <param name="file">The memfd. This object owns it.</param>
-    /// <exception cref="IOException">It cannot be mapped, or not be locked in memory.</exception>
     public SharedMemory(SafeFileHandle file)
     {
         File = file;

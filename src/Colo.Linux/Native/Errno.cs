@@ -28,7 +28,6 @@ internal static class Errno
     public const int ECONNABORTED = 103;
     public const int EDQUOT = 122;
 
-    /// <summary>An unknown errno becomes an I/O error.</summary>
     public static BlockStatus ToStatus(int errno) => errno switch
     {
         EPERM or EACCES or EROFS => BlockStatus.NotPermitted,
@@ -39,7 +38,6 @@ internal static class Errno
         _ => BlockStatus.IoError,
     };
 
-    /// <summary>The error of the last call, with what failed. HResult is the errno.</summary>
     public static IOException LastError(string what)
     {
         int errno = Marshal.GetLastPInvokeError();

@@ -128,7 +128,6 @@ internal struct ControlHeader
     public int Type;
 }
 
-/// <summary>struct fuse_out_header.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct FuseOutHeader
 {

@@ -9,12 +9,10 @@ public static class NbdClient
         NbdClientDevice.ConnectAsync(options, cancellationToken);
 
     /// <summary>Describes an export without opening it (NBD_OPT_INFO).</summary>
-    /// <exception cref="NbdClientException">The server is unreachable or rejected the option.</exception>
     public static Task<NbdExportInfo> GetInfoAsync(NbdClientOptions options, CancellationToken cancellationToken = default) =>
         AskAsync(options, static handshake => handshake.Info(), cancellationToken);
 
     /// <summary>Lists the exports (NBD_OPT_LIST).</summary>
-    /// <exception cref="NbdClientException">The server is unreachable or rejected the option.</exception>
     public static Task<IReadOnlyList<NbdExportListing>> ListAsync(
         NbdClientOptions options, CancellationToken cancellationToken = default) =>
         AskAsync(options, static handshake => handshake.List(), cancellationToken);

@@ -54,7 +54,6 @@ public sealed class NbdClientDevice : IBlockDevice
 
     public NbdClientState State => loop.State;
 
-    /// <summary>Why the connection ended. Null while it is open.</summary>
     public NbdClientException? LastError => loop.LastError;
 
     public bool SupportsCheckpoint => Export.CheckpointId.HasValue;

@@ -4,7 +4,6 @@ namespace Colo.Nbd.Client;
 
 public enum NbdClientErrorKind
 {
-    /// <summary>The connection could not be opened, or was lost.</summary>
     Unreachable,
 
     BadMagic,
@@ -13,13 +12,10 @@ public enum NbdClientErrorKind
 
     BadLength,
 
-    /// <summary>A reply does not fit its request or the negotiated features.</summary>
     UnexpectedReply,
 
-    /// <summary>The server rejected an option. See <see cref="NbdClientException.Refusal"/>.</summary>
     Refused,
 
-    /// <summary>Only one side uses TLS, or the TLS handshake failed.</summary>
     Tls,
 
     Timeout,

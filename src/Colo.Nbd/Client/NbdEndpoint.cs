@@ -13,12 +13,10 @@ public sealed record NbdEndpoint
         UseTls = useTls;
     }
 
-    /// <summary>Host name or address; null for a unix socket.</summary>
     public string? Host { get; private init; }
 
     public int Port { get; private init; }
 
-    /// <summary>Path of a unix socket; null for TCP.</summary>
     public string? UnixPath { get; private init; }
 
     /// <summary>An empty name selects the default export.</summary>
@@ -44,7 +42,6 @@ public sealed record NbdEndpoint
     }
 
     /// <summary>nbd://host[:port]/export, nbds://..., nbd+unix:///export?socket=path, nbds+unix://...</summary>
-    /// <exception cref="FormatException">The URI is invalid.</exception>
     public static NbdEndpoint Parse(string uri)
     {
         ArgumentNullException.ThrowIfNull(uri);

@@ -18,7 +18,6 @@ public sealed record NbdExportInfo
 
     public uint PreferredBlockBytes { get; init; } = 4096;
 
-    /// <summary>Largest payload of a read or write.</summary>
     public uint MaximumPayloadBytes { get; init; } = NbdLimits.MaxPayloadBytes;
 
     public bool StructuredReplies { get; init; }

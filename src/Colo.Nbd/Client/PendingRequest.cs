@@ -198,7 +198,6 @@ internal sealed class RequestTable
         freeIndexes[freeCount++] = request.Index;
     }
 
-    /// <summary>Removes all requests and returns them in call order.</summary>
     public List<PendingRequest> TakeAll()
     {
         List<PendingRequest> all = [.. requests.OfType<PendingRequest>()];
@@ -243,7 +242,6 @@ internal sealed class ReplyProgress
     private List<(long Start, long End)>? runs;
     private int errorChunks;
 
-    /// <summary>The first error.</summary>
     public BlockStatus Error { get; private set; }
 
     public bool HasExtents { get; set; }
@@ -262,14 +260,12 @@ internal sealed class ReplyProgress
 
     public bool IsComplete(long length) => contiguousEnd == length;
 
-    /// <returns>False if the reply has too many error chunks.</returns>
     public bool TryAddError(BlockStatus error)
     {
         Error = Error == BlockStatus.Ok ? error : Error;
         return ++errorChunks <= MaxErrorChunks;
     }
 
-    /// <summary>Records that [start, end) of the read arrived.</summary>
     /// <returns>False if it overlaps an earlier range (proto.md forbids it), or is too scattered.</returns>
     public bool TryAddRun(long start, long end)
     {

@@ -77,7 +77,6 @@ internal sealed class ReplyReceiver(
         return received;
     }
 
-    /// <returns>False if more bytes are needed.</returns>
     private bool Step() => mode switch
     {
         Mode.Data => StepData(),
@@ -394,7 +393,6 @@ internal readonly record struct ReplyHeader(
     private const int ChunkBytes = 20;
     private const int ExtendedBytes = 32;
 
-    /// <returns>False if more bytes are needed.</returns>
     /// <exception cref="NbdClientException">The magic does not match the negotiated format.</exception>
     public static bool TryParse(ReadOnlySpan<byte> bytes, NbdExportInfo negotiated, NbdEndpoint endpoint, out ReplyHeader header)
     {

@@ -396,7 +396,6 @@ internal sealed class SendBatch(int coalesceBytes)
         WriteHeader(
             Reserve(extended ? ExtendedHeaderBytes : CompactHeaderBytes), NbdCommand.Disconnect, NbdCommandFlags.None, 0, 0, 0, extended);
 
-    /// <returns>False if the socket is full.</returns>
     public bool TrySend(ClientTransport transport, ref long sends)
     {
         while (sendingSegment < segmentCount)

@@ -83,7 +83,6 @@ internal static class InfoReplies
     }
 }
 
-/// <summary>The data of NBD_OPT_INFO and NBD_OPT_GO.</summary>
 internal sealed record InfoRequest(string Name, IReadOnlyList<NbdInfo> Items)
 {
     public bool Wants(NbdInfo item) => Items.Contains(item);

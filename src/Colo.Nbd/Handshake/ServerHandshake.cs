@@ -22,7 +22,6 @@ internal sealed class ServerHandshake
     private readonly Func<NbdExport, NbdPeer, EnterResult> enter;
     private bool noZeroes;
 
-    /// <param name="enter">Registers the connection with the export.</param>
     /// <param name="token">Cancels a call to the provider.</param>
     public ServerHandshake(
         Stream transport,
@@ -340,7 +339,6 @@ internal sealed class ExportLookup(INbdExportProvider provider, NbdPeer peer, Ca
 
     public IReadOnlyList<NbdExport> List() => provider.ListAsync(Peer, token).AsTask().GetAwaiter().GetResult();
 
-    /// <exception cref="OptionRefusedException">The export does not exist, or this peer may not use it.</exception>
     public NbdExport Find(string name)
     {
         NbdExportAnswer answer = provider.FindAsync(name, Peer, token).AsTask().GetAwaiter().GetResult();

@@ -33,7 +33,6 @@ public sealed class NbdExportAnswer
     /// <summary>The export does not exist. The client may retry later.</summary>
     public static NbdExportAnswer Unknown(string message) => new(null, NbdOptionReply.ErrorUnknown, message);
 
-    /// <summary>The peer may not use the export, for example because of an older term or a wrong certificate.</summary>
     public static NbdExportAnswer RefusedByPolicy(string message) => new(null, NbdOptionReply.ErrorPolicy, message);
 }
 

@@ -60,7 +60,6 @@ internal sealed class NbdConnection
 
     public NbdPeer Peer { get; private set; }
 
-    /// <summary>Set when the connection registers with an export.</summary>
     public NbdConnectionInfo? Info { get; private set; }
 
     /// <summary>Sequence number of this connection within its export.</summary>

@@ -199,9 +199,7 @@ internal enum EnterResult
 {
     Entered,
 
-    /// <summary>The export or the server is shutting down.</summary>
     Closed,
 
-    /// <summary>A connection limit is reached.</summary>
     Full,
 }

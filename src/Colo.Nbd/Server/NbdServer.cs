@@ -44,7 +44,6 @@ public sealed class NbdServer : IAsyncDisposable
     public int ConnectionCount => connections.Count;
 
     /// <summary>Binds all listeners or none, then accepts connections.</summary>
-    /// <exception cref="IOException">An address is in use or not permitted.</exception>
     public Task StartAsync(CancellationToken cancellationToken = default)
     {
         cancellationToken.ThrowIfCancellationRequested();
@@ -124,7 +123,6 @@ public sealed class NbdServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Stops with a drain timeout of one second.</summary>
     public async ValueTask DisposeAsync()
     {
         if (!stopping.IsCancellationRequested)

@@ -12,7 +12,6 @@ public sealed record NbdServerOptions
 
     public TimeSpan HandshakeTimeout { get; init; } = NbdLimits.HandshakeTimeout;
 
-    /// <summary>Maximum number of unfinished handshakes per client IP or unix socket.</summary>
     public int MaxHandshakesPerAddress { get; init; } = NbdLimits.MaxHandshakesPerAddress;
 
     /// <summary>Limits unfinished handshakes. Servers of one process can share it.</summary>

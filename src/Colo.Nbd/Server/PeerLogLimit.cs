@@ -1,6 +1,5 @@
 namespace Colo.Nbd.Server;
 
-/// <summary>Limits log lines to <see cref="LinesPerMinute"/> per peer address. Thread-safe.</summary>
 public sealed class PeerLogLimit(TimeProvider time)
 {
     /// <summary>Enough to show the different errors of one misconfigured peer.</summary>

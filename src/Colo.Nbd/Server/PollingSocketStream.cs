@@ -236,7 +236,6 @@ internal interface INonBlockingSend
     int TrySend(ReadOnlySpan<byte> buffer);
 }
 
-/// <summary>A stream that any thread can shut down.</summary>
 internal interface IAbortable
 {
     /// <summary>Shuts down both directions. Blocked calls return or throw IOException.</summary>

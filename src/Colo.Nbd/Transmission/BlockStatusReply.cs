@@ -42,7 +42,6 @@ internal static class BlockStatusReply
         replies.Commit(reservation, room);
     }
 
-    /// <summary>Merges adjacent extents of the same kind, clips them to the request, and drops empty ones.</summary>
     private static void Merge(List<BlockExtent> extents, in RequestHeader request, List<StatusExtent> merged)
     {
         merged.Clear();

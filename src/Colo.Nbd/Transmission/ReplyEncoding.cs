@@ -17,7 +17,6 @@ internal static class ReplyEncoding
 
     public const int MaxAckBytes = ExtendedHeaderBytes + ErrorBytes + MaxReasonBytes;
 
-    /// <summary>The first bytes of every reply of a connection.</summary>
     public static uint Magic(ReplyFormat format) => format switch
     {
         ReplyFormat.Simple => NbdMagic.SimpleReply,
@@ -45,7 +44,6 @@ internal static class ReplyEncoding
         BinaryPrimitives.WriteUInt64BigEndian(at[header..], request.Offset);
     }
 
-    /// <summary>Writes an acknowledgement or an error and returns its size.</summary>
     public static int WriteAck(
         Span<byte> at, ReplyFormat format, in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason = default)
     {
@@ -69,7 +67,6 @@ internal static class ReplyEncoding
     public static int StatusChunkBytes(ReplyFormat format, int extents) =>
         format == ReplyFormat.Structured ? StructuredHeaderBytes + 4 + (8 * extents) : ExtendedHeaderBytes + 8 + (16 * extents);
 
-    /// <summary>Writes the block status of one meta context and returns its size.</summary>
     public static int WriteStatusChunk(
         Span<byte> at, ReplyFormat format, in RequestHeader request, uint contextId, ReadOnlySpan<StatusExtent> extents, bool last)
     {

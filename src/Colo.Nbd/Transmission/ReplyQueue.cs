@@ -37,7 +37,6 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     private volatile bool broken;
     private volatile bool disposed;
 
-    /// <param name="failed">Called once if sending fails.</param>
     public ReplyQueue(Stream stream, ReplyFormat format, Action failed)
     {
         this.stream = stream;
@@ -346,7 +345,6 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         }
     }
 
-    /// <summary>Lets the background thread continue. Starts it on first use.</summary>
     private void HandOver()
     {
         lock (gate)

@@ -60,7 +60,6 @@ internal sealed class RequestValidator
         anyContext = baseAllocation || checkpoint;
     }
 
-    /// <summary>Returns Ok, or the error and a message for the client.</summary>
     public BlockStatus Check(in RequestHeader request, out ReadOnlySpan<byte> reason)
     {
         reason = default;

@@ -216,7 +216,6 @@ internal sealed partial class TransmissionSession
         return device.GetExtentsAsync(range, extents, one ? 1 : NbdLimits.MaxExtents);
     }
 
-    /// <summary>Passes ownership of the list to a pending block status request.</summary>
     private List<BlockExtent> TakeExtents()
     {
         List<BlockExtent> taken = extents;

@@ -9,7 +9,6 @@ namespace Colo.Nbd.Transmission;
 
 internal enum PumpResult
 {
-    /// <summary>Receive into <see cref="TransmissionSession.ReceiveSpace"/>.</summary>
     NeedBytes,
 
     /// <summary>Wait until the device completes a request or the client reads replies.</summary>
@@ -18,7 +17,6 @@ internal enum PumpResult
     /// <summary>Probe the client before the next request. See <see cref="TransmissionSession.RequireProbe"/>.</summary>
     NeedProbe,
 
-    /// <summary>No more requests will start.</summary>
     Closed,
 }
 

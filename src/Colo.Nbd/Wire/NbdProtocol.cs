@@ -94,7 +94,6 @@ public static class ColoMetaContext
 {
     public const string BaseAllocation = "base:allocation";
 
-    /// <summary>Enables <see cref="NbdCommand.ColoCheckpoint"/>.</summary>
     public const string Checkpoint = "colo:checkpoint";
 }
 
@@ -149,7 +148,6 @@ public enum NbdCommandFlags : ushort
     PayloadLength = 1 << 5,
 }
 
-/// <summary>NBD_REPLY_FLAG_*.</summary>
 [Flags]
 public enum NbdReplyFlags : ushort
 {

@@ -6,7 +6,6 @@ namespace Colo.Operator.Agents;
 /// An agent's Lease, used for discovery and as a heartbeat. Only changes count. Its times are never compared with the local clock.
 /// </summary>
 /// <param name="Renewal">An opaque value. Each change counts as a heartbeat.</param>
-/// <param name="IsStopping">The agent is shutting down gracefully.</param>
 public sealed record AgentLease(string Node, string GrpcAddress, string Version, string Renewal, bool IsStopping = false)
 {
     /// <summary>

@@ -39,7 +39,6 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     }
 
     /// <summary>Reserves space, so that concurrent placements do not overcommit a pool.</summary>
-    /// <param name="names">The nodes that are to get a copy.</param>
     /// <returns>False: other volumes took the space since planning. Nothing is reserved.</returns>
     public bool TryReserve(string uid, ReplicatedVolumeSpec spec, IEnumerable<string> names)
     {

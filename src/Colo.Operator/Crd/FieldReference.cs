@@ -3,7 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>Generates docs/api.md from the schema of the CRD.</summary>
 public static class FieldReference
 {
     public static string ToMarkdown()

@@ -44,7 +44,6 @@ internal static class SchemaBuilder
         return root;
     }
 
-    /// <summary>Sets the keywords whose value is not null.</summary>
     public static JsonObject With(this JsonObject schema, params IEnumerable<(string Name, object? Value)> keywords)
     {
         foreach ((string name, object? value) in keywords.Where(k => k.Value is not null))

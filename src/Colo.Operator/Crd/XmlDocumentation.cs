@@ -7,7 +7,6 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>Reads the summaries of doc comments as plain text from the XML file beside the assembly.</summary>
 internal static class XmlDocumentation
 {
     private static readonly ConcurrentDictionary<Assembly, IReadOnlyDictionary<string, XElement>> Files = new();
@@ -41,7 +40,6 @@ internal static class XmlDocumentation
     private static string? Find(Assembly assembly, string member) =>
         Files.GetOrAdd(assembly, Load).TryGetValue(member, out XElement? summary) ? Text(summary) : null;
 
-    /// <exception cref="FileNotFoundException">The assembly was built or shipped without its XML file.</exception>
     private static Dictionary<string, XElement> Load(Assembly assembly)
     {
         string path = Path.Combine(AppContext.BaseDirectory, assembly.GetName().Name + ".xml");
@@ -68,7 +66,6 @@ internal static class XmlDocumentation
         return string.Join(' ', text.ToString().Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
     }
 
-    /// <summary>Spells the name of a property as in JSON.</summary>
     private static string Reference(string cref)
     {
         string name = cref[(cref.LastIndexOf('.') + 1)..];

@@ -9,7 +9,6 @@ namespace Colo.Operator.Events;
 /// </summary>
 public static class StatusEvents
 {
-    /// <param name="switchingOver">The change of primary was planned.</param>
     /// <param name="servedTerm">The last term in which this process saw the volume served, or null.</param>
     public static IEnumerable<VolumeEvent> Between(
         ReplicatedVolumeStatus? before, ReplicatedVolumeStatus now, bool switchingOver, long? servedTerm = null)

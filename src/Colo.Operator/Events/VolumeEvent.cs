@@ -20,7 +20,6 @@ public static class EventReason
     public const string RolledBack = "RolledBack";
     public const string BufferPressure = "BufferPressure";
 
-    /// <summary>One of the seven replication errors, by its number and name.</summary>
     public const string ReplicationError = "ReplicationError";
     public const string RequestFulfilled = "RequestFulfilled";
     public const string RequestRefused = "RequestRefused";
@@ -35,7 +34,6 @@ public static class EventReason
     public const string ReplicaLeftBehind = "ReplicaLeftBehind";
     public const string QuiesceFailed = "QuiesceFailed";
 
-    /// <summary>A verify found differences between the replicas.</summary>
     public const string CopiesDiffered = "CopiesDiffered";
 
     public const string VerifyFailed = "VerifyFailed";

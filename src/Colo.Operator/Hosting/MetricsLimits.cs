@@ -6,7 +6,6 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Limits for the unauthenticated listener of metrics and probes.</summary>
 internal static class MetricsLimits
 {
     /// <summary>Enough for two Prometheus servers and the kubelet's probes.</summary>

@@ -19,7 +19,6 @@ namespace Colo.Operator.Hosting;
 
 public static class OperatorHost
 {
-    /// <param name="replace">Lets a test replace services.</param>
     public static WebApplication Build(OperatorOptions options, Action<IServiceCollection>? replace = null)
     {
         // There are no configuration files, so disable the file watcher.

@@ -4,7 +4,6 @@ using Colo.Hosting;
 
 namespace Colo.Operator.Options;
 
-/// <summary>The options of colo-operator. They are read once at start, and checked before anything runs.</summary>
 public sealed class OperatorOptions : IProgramOptions
 {
     private static readonly string UniqueName = $"{Environment.MachineName}_{Guid.NewGuid():N}";
@@ -61,7 +60,6 @@ public sealed class OperatorOptions : IProgramOptions
     /// <summary>Unique among all running operators.</summary>
     public string Identity => GivenIdentity.Length > 0 ? GivenIdentity : UniqueName;
 
-    /// <summary>False if the agents' certificates are issued externally.</summary>
     public bool SignsCertificates => SigningCertificateFile.Length > 0;
 
     public static ProgramCommand<OperatorOptions> Command() =>

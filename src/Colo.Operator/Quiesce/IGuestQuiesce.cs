@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Quiesce;
 
-/// <summary>Makes a guest's filesystems consistent around a checkpoint.</summary>
 public interface IGuestQuiesce
 {
     /// <summary>Freezes the volume's guest. Disposing the result always thaws it.</summary>

@@ -21,7 +21,6 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     private const int MaxAttempts = 5;
 
-    /// <summary>Applies while a request is pending.</summary>
     public static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
@@ -38,7 +37,6 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             .Without(session.Unwritten.Keys);
     }
 
-    /// <summary>The final answers to the requests that this reconcile settled.</summary>
     public IReadOnlyList<RequestAnswer> Answer(
         VolumeSession session, VolumeRequests requests, IReadOnlyList<SettledRequest> settled)
     {

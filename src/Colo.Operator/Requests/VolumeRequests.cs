@@ -32,7 +32,6 @@ public static class RequestAnnotation
     /// <summary>Appended to a request's annotation: when it was made (RFC 3339).</summary>
     public const string RequestedAt = ".requested-at";
 
-    /// <summary>The annotations to remove when this request is answered.</summary>
     public static IReadOnlyList<string> Of(string name) => name switch
     {
         RequestName.Switchover => [Switchover, Switchover + RequestedAt],
@@ -44,7 +43,6 @@ public static class RequestAnnotation
     };
 }
 
-/// <summary>The verbs in status.lastRequest and in coloctl.</summary>
 public static class RequestName
 {
     public const string Switchover = "switchover";
@@ -54,7 +52,6 @@ public static class RequestName
     public const string Verify = "verify";
 }
 
-/// <summary>The result of a request, for status.lastRequest and an Event.</summary>
 public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string Message)
 {
     /// <summary>The annotation's value when the request was evaluated. If it has another value later, that is a new request.</summary>
@@ -134,7 +131,6 @@ public sealed record VolumeRequests
         return read;
     }
 
-    /// <summary>Excludes requests that have already run.</summary>
     public VolumeRequests Without(ICollection<string> names) => names.Count == 0 ? this : this with
     {
         SwitchOverTo = names.Contains(RequestName.Switchover) ? null : SwitchOverTo,
@@ -155,7 +151,6 @@ public sealed record VolumeRequests
         Delete = isBeingDeleted,
     };
 
-    /// <summary>Sanitizes a value that appears in logs, Events and terminals.</summary>
     private static string Clean(string value)
     {
         string text = value.Trim();

@@ -22,13 +22,11 @@ internal sealed class AgentRequest
     private readonly string podUidAsked;
     private readonly string[] names;
 
-    /// <summary>The pod whose token made the request.</summary>
     public string Pod { get; }
 
     public PublicKey Key { get; }
 
     /// <summary>Returns the parsed request, or null and the reason.</summary>
-    /// <param name="spec">As the API server stored it.</param>
     /// <param name="account">system:serviceaccount:NAMESPACE:NAME of the agents.</param>
     public static (AgentRequest? Request, string Refusal) Read(V1CertificateSigningRequestSpec spec, string account)
     {
@@ -66,8 +64,6 @@ internal sealed class AgentRequest
         }
     }
 
-    /// <summary>Why the request is denied for this pod. Null: it is allowed.</summary>
-    /// <param name="pod">The freshly read pod, or null if it does not exist.</param>
     public string? RefusalFor(V1Pod? pod, string account)
     {
         if (pod is null || pod.Metadata.Uid != podUidAsked)

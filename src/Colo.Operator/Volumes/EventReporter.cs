@@ -6,7 +6,6 @@ using Colo.Operator.Metrics;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>Logs each step of a reconcile, and sends Events for facts that the status does not show.</summary>
 internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender events, VolumeMetrics metrics, ILogger<EventReporter> log)
 {
     public void Report(VolumeSession session, VolumeOutcome outcome)

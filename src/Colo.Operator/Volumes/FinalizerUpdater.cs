@@ -36,7 +36,6 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
         return true;
     }
 
-    /// <summary>Removes the finalizers of nodes that no longer hold a replica.</summary>
     public async Task ReleaseAsync(VolumeSession session, VolumeOutcome outcome, CancellationToken token)
     {
         string[] named = session.Volume.IsBeingDeleted || outcome.Seen.Record is not { } record ? [] : [record.Primary, record.Secondary];

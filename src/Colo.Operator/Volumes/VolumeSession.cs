@@ -17,7 +17,6 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public ReconcileRecordStore Record => record;
 
-    /// <summary>The last status that this process wrote.</summary>
     public ReplicatedVolumeStatus? Published { get; set; }
 
     /// <summary>
@@ -28,10 +27,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>A factor from 1 to 2, so that the status heartbeats of all volumes are not due together.</summary>
     public double HeartbeatJitter { get; } = 1 + Random.Shared.NextDouble();
 
-    /// <summary>The name of a request, its annotation's value, and since when it waits.</summary>
     public (string Name, string Value, long Since)? Waiting { get; set; }
 
-    /// <summary>See <see cref="Requests.VolumeRequests.Read"/>.</summary>
     public HashSet<string> TakenRequests { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Annotation values and unwritten answers, by request name. These requests do not run again.</summary>
@@ -40,7 +37,6 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>The last term in which this process saw the volume Ready.</summary>
     public long? ServedTerm { get; set; }
 
-    /// <summary>The current or last change of primary was planned.</summary>
     public bool IsSwitchingOver { get; set; }
 
     /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
@@ -52,13 +48,11 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>The current delay because too many workers wait for the same node. Zero: not postponed.</summary>
     public TimeSpan RetryDelay { get; set; }
 
-    /// <summary>The last logged state.</summary>
     public string? State { get; set; }
 
     /// <summary>The informer's object, or the result of a later write by this process.</summary>
     public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no reconcile has begun");
 
-    /// <summary>The status that a new one is compared with.</summary>
     public ReplicatedVolumeStatus Before => Published ?? Volume.Value.Status ?? new ReplicatedVolumeStatus();
 
     public void Begin(Resource<ReplicatedVolume> fromInformer)

@@ -51,7 +51,6 @@ internal sealed class VolumeWorker(
         return ReconcileResult.After(await ReconcileAsync(session, token));
     }
 
-    /// <returns>The delay until the next reconcile.</returns>
     private async Task<TimeSpan> ReconcileAsync(VolumeSession session, CancellationToken token)
     {
         // 1. Observe.

@@ -12,7 +12,6 @@ internal sealed class WorkerLimit(OperatorOptions options)
     private readonly Lock gate = new();
     private readonly Dictionary<string, int> taken = new(StringComparer.Ordinal);
 
-    /// <summary>Dispose the slot at the end of the reconcile.</summary>
     public Slot Open() => new(this);
 
     private IEnumerable<(string Party, int Max)> LimitsOf(VolumePlan plan, string volumeNamespace)
