@@ -19,7 +19,10 @@ public static class DirectStatus
                 VolumeObserver observer = new(volume.Uid, new PolledAgents(agents, TimeProvider.System),
                     new VolumeRecordFile(layout.Records, volume.Uid), TimeProvider.System);
                 VolumeObservation seen = await observer.ObserveAsync(volume.Manifest.Spec.StoragePool, [], poll: false, token);
-                VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Replicas, volume.Intent);
+                VolumeInput input = new(volume.Uid, volume.Manifest.Spec, seen.Record, seen.Replicas, volume.Intent)
+                {
+                    Metadata = volume.Manifest.Metadata,
+                };
                 VolumePlan plan = VolumePlanner.Plan(input);
                 reports.Add(new VolumeReport(
                     volume.Manifest with

@@ -89,6 +89,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         VolumeStatus? primary = seen.Record is { } record ? seen.StatusOf(record.Primary) : null;
         return new VolumeInput(uid, request.Volume.Spec, seen.Record, seen.Replicas, request.Intent)
         {
+            Metadata = request.Volume.Metadata,
             Candidates = request.Candidates,
             Holders = request.Holders,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,

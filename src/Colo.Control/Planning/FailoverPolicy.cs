@@ -30,24 +30,25 @@ public static class FailoverPolicy
     /// <summary>Decides whether the secondary may automatically take over from a dead or faulted primary.</summary>
     /// <param name="survivor">The recorded secondary.</param>
     /// <param name="complete">The copy that a forced failover would promote. Used in the refusal message.</param>
+    /// <param name="command">The failover command that a refusal suggests.</param>
     public static FailoverDecision Automatic(
-        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null)
+        ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null, string command = "")
     {
-        FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete);
+        FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete, command);
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
-            ? may with { Verdict = FailoverVerdict.Refused, Reason = "spec.failover.policy is Manual: run the `failover` command" }
+            ? may with { Verdict = FailoverVerdict.Refused, Reason = $"spec.failover.policy is Manual: run `{command}`" }
             : may;
     }
 
     /// <summary>Evaluates a user's request. The primary may still run: the new term fences it, so no acknowledged write is lost.</summary>
     public static FailoverDecision Requested(
         ReplicatedVolumeSpec spec, string uid, VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor,
-        ObservedReplica? complete, FailoverRequest request)
+        ObservedReplica? complete, FailoverRequest request, string command = "")
     {
         RecoveryPoint point = request.RecoveryPoint ?? DefaultPoint(spec, survivor);
         if (request.ForceUid is null)
         {
-            return Eligible(record, survivor, point, complete);
+            return Eligible(record, survivor, point, complete, command);
         }
 
         if (request.ForceUid != uid)
@@ -88,11 +89,11 @@ public static class FailoverPolicy
         survivor is { Answers: true, Role: not Role.Secondary } ? RecoveryPoint.LatestWrite : spec.EffectiveRecoveryPoint;
 
     private static FailoverDecision Eligible(
-        VolumeRecord record, ObservedReplica? survivor, RecoveryPoint point, ObservedReplica? complete = null)
+        VolumeRecord record, ObservedReplica? survivor, RecoveryPoint point, ObservedReplica? complete = null, string command = "")
     {
         if (record.Secondary.Length == 0 || survivor is null || record.SecondaryState == SecondaryState.None)
         {
-            return Refuse($"there is no secondary{RecoveryAdvice(record, complete)}", point);
+            return Refuse($"there is no secondary{RecoveryAdvice(record, complete, command)}", point);
         }
 
         if (survivor.Node != record.Secondary)
@@ -103,7 +104,8 @@ public static class FailoverPolicy
         if (record.SecondaryState != SecondaryState.InSync)
         {
             return Refuse(
-                $"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{RecoveryAdvice(record, complete)}", point);
+                $"{record.Secondary} is {record.SecondaryState}: it misses acknowledged writes{RecoveryAdvice(record, complete, command)}",
+                point);
         }
 
         if (!survivor.Answers)
@@ -134,11 +136,11 @@ public static class FailoverPolicy
     }
 
     /// <summary>The older copy may or may not lack writes. Only the primary counted them.</summary>
-    private static string RecoveryAdvice(VolumeRecord record, ObservedReplica? complete) => complete is null
+    private static string RecoveryAdvice(VolumeRecord record, ObservedReplica? complete, string command) => complete is null
         ? $". Bring {record.Primary} back: no other reachable node holds a complete copy"
         : $". Bring {record.Primary} back. "
             + $"If that is impossible, {complete.Node} holds a complete older copy, which may miss the latest writes: "
-            + $"`failover --force --accept-data-loss {record.Uid}` promotes it";
+            + $"`{command} --force --accept-data-loss {record.Uid}` promotes it";
 
     private static FailoverDecision Refuse(string reason, RecoveryPoint point) => new(FailoverVerdict.Refused, reason, point);
 }

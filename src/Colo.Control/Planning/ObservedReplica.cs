@@ -14,7 +14,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Uses a timestamp instead of a duration, because the message is read later.</summary>
     public string Silence =>
         $"{Node} has not answered since "
-        + (LastSeen?.UtcDateTime.ToString("HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) ?? "the control plane started");
+        + (LastSeen?.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) ?? "the control plane started");
 
     /// <summary>The agent announced its shutdown, so it is probably restarting.</summary>
     public bool StoppedGracefully { get; init; }

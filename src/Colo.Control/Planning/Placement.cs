@@ -79,8 +79,7 @@ public static class Placement
             .ThenByDescending(n => n.Label(ZoneLabel) != primary.Label(ZoneLabel))
 
             // On a node without enough memory, the agent would keep the buffer on disk, which is slower.
-            .ThenByDescending(
-                n => spec.EffectiveCheckpointInterval is null || spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
+            .ThenByDescending(n => spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))
             .ThenBy(n => n.Primaries + n.Secondaries)
             .ThenByDescending(n => n.Pools.GetValueOrDefault(spec.StoragePool)?.FreeBytes ?? 0)
             .ThenBy(n => StableHash(uid, n.Name))
@@ -110,7 +109,7 @@ public static class Placement
 
     private static string Text(string needed, ReplicatedVolumeSpec spec, NodeFilter filter, IReadOnlyList<NodeFacts> usable, int count)
     {
-        string text = $"{needed}; of {count} nodes {filter.Count} cannot be used";
+        string text = $"{needed}; {filter.Count} of {count} nodes cannot be used";
         string same = usable.Count switch
         {
             0 => "",

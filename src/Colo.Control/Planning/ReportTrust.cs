@@ -20,8 +20,8 @@ public static class ReportTrust
     /// <summary>`coloctl local` has no annotations. There, the other node is always the recorded secondary.</summary>
     internal static string Advice(VolumeInput input, string consent) =>
         "If the record was restored from a backup and you trust this report, run " + (input.Candidates is null
-            ? $"`failover --force --accept-data-loss {input.Uid}`"
-            : $"`kubectl annotate --overwrite rvol NAME {Annotation}={consent}`");
+            ? $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}`"
+            : $"`kubectl annotate --overwrite rvol -n {input.Metadata.Namespace} {input.Metadata.Name} {Annotation}={consent}`");
 
     /// <summary>Nodes outside a confirmed record that contradict it. The planner neither uses nor deletes their copies.</summary>
     internal static ObservedReplica[] Ignored(VolumeInput input) => input is { IsRecordConfirmed: true, KnownRecord: { } known }

@@ -38,7 +38,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         SwitchoverProgress? switchover = move is null ? null : Control.Switchover.Locate(move.Target, record, primary, secondary);
         ObservedReplica? complete = Control.CompleteCopy.Newest(input, record, primary, secondary);
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
-            ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request)
+            ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request, input.FailoverCommand)
             : null;
         PrimaryVerdict verdict = FailureDetector.Stuck(record, primary, input.Stalls)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);

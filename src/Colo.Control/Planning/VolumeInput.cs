@@ -7,6 +7,9 @@ namespace Colo.Control;
 public sealed record VolumeInput(
     string Uid, ReplicatedVolumeSpec Spec, VolumeRecord? Record, IReadOnlyList<ObservedReplica> Nodes, VolumeIntent Intent)
 {
+    /// <summary>Names the volume in the commands that messages suggest.</summary>
+    public ObjectMetadata Metadata { get; init; } = new() { Name = "NAME" };
+
     /// <summary>
     /// All nodes of the cluster. The list must be complete, because a missing node counts as removed. Null: the nodes are fixed.
     /// </summary>
@@ -60,6 +63,9 @@ public sealed record VolumeInput(
 
     /// <summary>The spec with the actual size of the disk, if that is known.</summary>
     public ReplicatedVolumeSpec SpecWithDiskSize => DiskSize is { } made ? Spec with { Size = made } : Spec;
+
+    internal string FailoverCommand =>
+        Candidates is null ? $"coloctl local failover {Metadata.Name}" : $"kubectl colo failover -n {Metadata.Namespace} {Metadata.Name}";
 
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
 

@@ -208,7 +208,8 @@ public static class VolumePlanner
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
         string reason = $"{diagnosis.Verdict.Reason}; no failover: "
-            + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy).Reason;
+            + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand)
+                .Reason;
         return Reopen(input, diagnosis) is [var first, .. var others]
             ? Act(VolumeState.PrimaryLost, reason, first) with { IfRefused = others }
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
@@ -344,7 +345,8 @@ public static class VolumePlanner
 
     private static string Obstacle(ObservedReplica primary) => primary.ResyncObstacle.Length > 0 ? $". {primary.ResyncObstacle}" : "";
 
-    private static string Older(ObservedReplica secondary) => secondary.HoldsOlder ? "; until then it keeps its previous content" : "";
+    private static string Older(ObservedReplica secondary) =>
+        secondary.HoldsOlder ? ". It keeps its previous content until the resync ends" : "";
 
     private static VolumePlan Act(VolumeState state, string message, params VolumeAction[] actions) =>
         new(state, actions, message, BusyRecheck);

@@ -131,7 +131,7 @@ public sealed class VolumeReconcilerTests
 
         volume.Intent = VolumeIntent.None with { Resync = secondary };
         await volume.UntilAsync(
-            r => volume.Settled.Any(s => s.Verb == RequestVerb.Resync) && r.Status.Phase == VolumePhase.Protected, "filled anew");
+            r => volume.Settled.Any(s => s.Verb == RequestVerb.Resync) && r.Status.Phase == VolumePhase.Protected, "rebuilt");
 
         volume.Settled.Single(s => s.Verb == RequestVerb.Resync).Done.ShouldBeTrue();
         await volume[volume.Record.Primary].KillAsync();
@@ -172,7 +172,7 @@ public sealed class VolumeReconcilerTests
         volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = ByteQuantity.FromMebibytes(32) } };
         volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
         VolumeOutcome result = await volume.UntilAsync(
-            r => volume.Intent.Resync is null && r.Status.Phase == VolumePhase.Protected, "filled anew");
+            r => volume.Intent.Resync is null && r.Status.Phase == VolumePhase.Protected, "rebuilt");
 
         result.Status.Conditions.Single(c => c.Type == ConditionType.SpecApplied).Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
     }

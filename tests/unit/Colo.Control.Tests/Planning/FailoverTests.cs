@@ -168,7 +168,7 @@ public sealed class FailoverTests
         VolumePlan plan = Given.Plan(Given.Record(), Given.Silent("node-a", 3600), Survivor, Given.Spec(FailoverMode.Manual));
 
         plan.Actions.ShouldBeEmpty();
-        plan.Message.ShouldContain("Manual");
+        plan.Message.ShouldContain("Manual: run `coloctl local failover NAME`");
     }
 
     [Fact]
@@ -240,7 +240,7 @@ public sealed class FailoverTests
 
         plan.State.ShouldBe(VolumeState.PrimaryLost);
         plan.Message.ShouldContain("node-b holds a complete older copy");
-        plan.Message.ShouldContain("failover --force --accept-data-loss ");
+        plan.Message.ShouldContain("`coloctl local failover NAME --force --accept-data-loss ");
     }
 
     [Fact]
@@ -278,6 +278,18 @@ public sealed class FailoverTests
             {
                 Failover = forced is not { } force ? null : new FailoverRequest(7, null, force ? Given.Uid : null, force),
             }));
+
+    [Fact]
+    public void In_a_cluster_the_suggested_command_names_the_volume_and_its_namespace()
+    {
+        VolumeInput input = new(Given.Uid, Given.Spec(), Given.Record(), [], VolumeIntent.None)
+        {
+            Metadata = new() { Namespace = "vms", Name = "db" },
+            Candidates = [],
+        };
+
+        input.FailoverCommand.ShouldBe("kubectl colo failover -n vms db");
+    }
 
     [Fact]
     public void A_request_of_a_former_control_plane_expires()

@@ -25,7 +25,7 @@ public sealed class PlacementTests
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
         Refusal(spec, Node("a", rack: "1"), Node("b")).ShouldBe(
-            "two nodes are needed; of 2 nodes 1 cannot be used: b: without the label rack of placement.topologyKey; only a is left");
+            "two nodes are needed; 1 of 2 nodes cannot be used: b: without the label rack of placement.topologyKey; only a is left");
     }
 
     [Fact]
@@ -34,7 +34,7 @@ public sealed class PlacementTests
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
         Refusal(spec, Node("a", rack: "1"), Node("b", rack: "1"))
-            .ShouldBe("two nodes are needed; of 2 nodes 0 cannot be used; a, b have the same rack");
+            .ShouldBe("two nodes are needed; 0 of 2 nodes cannot be used; a, b have the same rack");
     }
 
     [Fact]
@@ -52,7 +52,7 @@ public sealed class PlacementTests
             Ssd("g") with { Pools = Pool(Gigabyte - 1) },
             Ssd("h") with { Pools = Pool(Gigabyte, healthy: false) }, Ssd("i"), Ssd("j") with { FreeVolumes = 0 });
 
-        text.ShouldContain("of 10 nodes 9 cannot be used");
+        text.ShouldContain("9 of 10 nodes cannot be used");
         text.ShouldContain("j: its agent has reached its limit of replicas");
         text.ShouldContain("a, b: without disk=ssd of placement.nodeSelector");
         text.ShouldContain("c: cordoned");
@@ -68,7 +68,7 @@ public sealed class PlacementTests
     public void A_message_does_not_grow_with_the_cluster() =>
         Refusal(Spec(), [.. Enumerable.Range(0, 200).Select(i => Node($"node-{i:000}") with { Schedulable = false })])
             .ShouldBe(
-                "two nodes are needed; of 200 nodes 200 cannot be used: "
+                "two nodes are needed; 200 of 200 nodes cannot be used: "
                 + "node-000, node-001, node-002, node-003, node-004, node-005, node-006, " +
                 "node-007, node-008, node-009 and 190 more: cordoned");
 
@@ -97,7 +97,7 @@ public sealed class PlacementTests
         Placement.ChooseSecondary("uid", spec with { Buffer = new() { Medium = BufferMedium.Disk } }, "a", leaving: null, nodes)
             .ShouldBe("b");
         Placement.ChooseSecondary("uid", Spec() with { Checkpoint = new() }, "a", leaving: null, nodes)
-            .ShouldBe("b", "it takes no checkpoints, so it needs no buffer");
+            .ShouldBe("c", "a volume without checkpoints reserves its buffer for resyncs");
     }
 
     [Fact]

@@ -15,7 +15,7 @@ public sealed class ReportTrustTests
         VolumeInput input = Input(InSync, Dead, Given.Secondary(), Claim("node-x"));
 
         VolumePlanner.Plan(input).Actions.ShouldBeEmpty();
-        VolumePlanner.Plan(input).Message.ShouldContain("kubectl annotate --overwrite rvol NAME colo.dev/trust=node-x@10");
+        VolumePlanner.Plan(input).Message.ShouldContain("kubectl annotate --overwrite rvol -n default NAME colo.dev/trust=node-x@10");
         VolumePlanner.Plan(input with { Intent = Forced }).Actions.ShouldBeEmpty();
         Written(input with { TrustedNodes = ["node-x"] }).Primary.ShouldBe("node-x");
         Written(input with { TrustedNodes = ["node-b"], Intent = Forced }).Primary.ShouldBe("node-b");
