@@ -31,9 +31,9 @@ internal static class ClusterFault
         ApiErrorKind.Unauthorized => new CommandException(ExitCode.Failed,
             $"{Where(cluster)} does not accept the credentials{(cluster.Context is null ? "" : $" of context '{cluster.Context}'")}"),
         ApiErrorKind.NotFound => new CommandException(ExitCode.NotRunning,
-            $"{Where(cluster)} knows no {ReplicatedVolume.KindName} "
-            + $"({VolumeClient.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}): "
-            + "install the chart colo-operator, or its crds/"),
+            $"{Where(cluster)} does not have the {ReplicatedVolume.KindName} CRD "
+            + $"({VolumeClient.Plural}.{ReplicatedVolume.Group}/{ReplicatedVolume.Version}). "
+            + "Install the chart colo-operator"),
         ApiErrorKind.Conflict => new CommandException(ExitCode.Failed, $"the volume was just changed or recreated: {e.Message}"),
         _ => new CommandException(ExitCode.Failed, $"{Where(cluster)} refused: {e.Message}"),
     };

@@ -66,7 +66,7 @@ internal static class ClusterStatusCommand
         }
         else
         {
-            string? warning = await OperatorLease.WarningAsync(query.Client.Cluster, token);
+            string? warning = await OperatorLease.WarningAsync(query.Client.Cluster, volumes, token);
             query.Render(Terminal.Output, volumes, await query.EventsAsync(volumes, token), warning);
         }
 
@@ -116,7 +116,7 @@ internal static class ClusterStatusCommand
 
                 if (forPeople && (isNew || Stopwatch.GetElapsedTime(checkedAt) > CheckOperatorEvery))
                 {
-                    operatorWarning = await OperatorLease.WarningAsync(query.Client.Cluster, token);
+                    operatorWarning = await OperatorLease.WarningAsync(query.Client.Cluster, volumes, token);
                     checkedAt = Stopwatch.GetTimestamp();
                 }
 

@@ -15,6 +15,9 @@ internal sealed class OperatorLease
     /// <summary>Tolerated clock skew between this machine and the operator's node.</summary>
     private static readonly TimeSpan ClockTolerance = TimeSpan.FromMinutes(1);
 
+    /// <summary>An operator with 2,000 volumes rewrites an unchanged status at least every 800 s. The rest is for clock skew.</summary>
+    private static readonly TimeSpan MaxStatusAge = TimeSpan.FromMinutes(15);
+
     private readonly ClusterConnection cluster;
     private readonly long firstAt = Stopwatch.GetTimestamp();
     private readonly IReadOnlyList<V1Lease>? first;
@@ -35,16 +38,20 @@ internal sealed class OperatorLease
     }
 
     /// <summary>A warning that no operator updates the status. Null if an operator runs, or if that is unknown.</summary>
-    public static async Task<string?> WarningAsync(ClusterConnection cluster, CancellationToken token) =>
-        Warning(await ReadAsync(cluster, token), DateTimeOffset.UtcNow);
+    public static async Task<string?> WarningAsync(
+        ClusterConnection cluster, IEnumerable<ClusterVolume> volumes, CancellationToken token) =>
+        Warning(await ReadAsync(cluster, token), DateTimeOffset.UtcNow, volumes.Max(v => v.Status.LastUpdateTime));
 
     /// <param name="leases">Null if the read failed. Empty if no operator has run yet, or it runs without leader election.</param>
     /// <param name="now">By the clock of this machine.</param>
-    internal static string? Warning(IReadOnlyList<V1Lease>? leases, DateTimeOffset now)
+    /// <param name="updated">The time of the newest status. It is the only evidence for a user who may not list Leases.</param>
+    internal static string? Warning(IReadOnlyList<V1Lease>? leases, DateTimeOffset now, DateTimeOffset? updated = null)
     {
         if (leases is null or [])
         {
-            return null;
+            return now - updated is { } statusAge && statusAge > MaxStatusAge
+                ? $"This status is {Age.Span(statusAge)} old. Check that the operator runs."
+                : null;
         }
 
         V1Lease latest = leases.MaxBy(l => l.Spec?.RenewTime)!;
@@ -56,7 +63,7 @@ internal sealed class OperatorLease
         TimeSpan age = now.UtcDateTime - renewed.ToUniversalTime();
         return Held(latest) && age < TimeSpan.FromSeconds(latest.Spec.LeaseDurationSeconds ?? 0) + ClockTolerance
             ? null
-            : $"No operator runs. This status is {Age.Span(age)} old. Volumes are served, but none fails over.";
+            : $"No operator runs. This status is {Age.Span(age)} old.\nVolumes are served, but none fails over.";
     }
 
     /// <param name="before">The first read of the Leases. Null if it failed.</param>
@@ -70,7 +77,7 @@ internal sealed class OperatorLease
 
         if (now.Count == 0)
         {
-            return (false, $"no operator runs in this cluster (there is no Lease {Name}), or one without leader election");
+            return (false, $"no operator runs in this cluster (there is no Lease {Name}), or leader election is off");
         }
 
         V1Lease? renewed = now.FirstOrDefault(

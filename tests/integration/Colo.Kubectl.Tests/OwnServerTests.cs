@@ -19,8 +19,8 @@ public sealed class OwnServerTests
             ToolResult result = await coloctl.RunAsync(command);
             result.ExitCode.ShouldBe(4, result.Error);
             result.Error.ShouldBe(
-                $"coloctl: the cluster at {server.Address.GetLeftPart(UriPartial.Authority)} (context 'test') knows no ReplicatedVolume " +
-                "(replicatedvolumes.colo.dev/v1alpha1): install the chart colo-operator, or its crds/\n");
+                $"coloctl: the cluster at {server.Address.GetLeftPart(UriPartial.Authority)} (context 'test') does not have the " +
+                "ReplicatedVolume CRD (replicatedvolumes.colo.dev/v1alpha1). Install the chart colo-operator\n");
         }
     }
 

@@ -45,6 +45,15 @@ public sealed class OperatorLeaseTests
         OperatorLease.Warning(null, now).ShouldBeNull("they may not be read");
     }
 
+    [Fact]
+    public void Without_access_to_Leases_an_old_status_causes_a_warning()
+    {
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        OperatorLease.Warning(null, now, now.AddMinutes(-16)).ShouldBe("This status is 16m0s old. Check that the operator runs.");
+        OperatorLease.Warning(null, now, now.AddSeconds(-800)).ShouldBeNull("that is normal with 2,000 volumes");
+        OperatorLease.Warning([Renewed(now)], now, now.AddMinutes(-16)).ShouldBeNull("the Lease shows that an operator runs");
+    }
+
     private static V1Lease Renewed(DateTimeOffset at, string holder = "operator-1")
     {
         V1Lease lease = Lease("1", holder);
