@@ -102,7 +102,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               mode:
-                description: "Level of protection if the VM's node is lost. HighAvailability: The VM boots again on the other node. MicroCheckpoint: VM state is saved with each checkpoint. Colo: A secondary VM runs on the other node. This field cannot be changed back from Colo."
+                description: "How your VM management uses the disk. ColoOperator starts no VM and saves no VM state. HighAvailability: You restart the VM after a failover. MicroCheckpoint: You save VM state at each checkpoint. A failover discards later writes. Colo: Like MicroCheckpoint, with a writable disk for your secondary VM. This field cannot be changed back from Colo."
                 type: string
                 enum:
                 - HighAvailability
@@ -140,14 +140,14 @@ spec:
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
                     default: ""
                   secondaryNode:
-                    description: The node for a new secondary. If it is empty, the operator chooses a node. A change does not move a replica. This field must be a node name or empty. It must differ from placement.primaryNode.
+                    description: The node for a new secondary. If it is empty, the operator chooses a node. If no node has this name, the volume is not placed. A change does not move a replica. This field must be a node name or empty. It must differ from placement.primaryNode.
                     type: string
                     maxLength: 253
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
                     default: ""
                 default: {}
               buffer:
-                description: The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint.
+                description: "The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint. A change applies when the secondary next gets a new buffer: at a resync, which you can request, or at a change of the primary."
                 type: object
                 properties:
                   medium:
@@ -181,12 +181,12 @@ spec:
                 type: object
                 properties:
                   interval:
-                    description: Time between checkpoints. A nearly full buffer can cause one earlier. The default is 30s if the recovery point is LastCheckpoint. Otherwise a volume without this field takes no checkpoints and needs no buffer. This field must be 0 (only on request) or at least 100ms. It must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint.
+                    description: Time between checkpoints. A nearly full buffer can cause one earlier. The default is 30s if the recovery point is LastCheckpoint. Otherwise a volume without this field takes no checkpoints. It still reserves buffer.sizeLimit for resyncs. This field must be 0 (only on request) or at least 100ms. It must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                   quiesce:
-                    description: "Method of freezing the guest's filesystems during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them."
+                    description: "Method of freezing the guest's filesystems during a checkpoint. None: They are not frozen. The checkpoint is crash-consistent. GuestAgent: The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and the label colo.dev/vmi."
                     type: string
                     enum:
                     - None
@@ -382,9 +382,6 @@ spec:
                   properties:
                     node:
                       description: Name of the node.
-                      type: string
-                    podIP:
-                      description: IP address of the node's agent.
                       type: string
                     role:
                       description: Role of the replica.

@@ -19,11 +19,11 @@ spec:
               write. If the primary's node fails now, a failover loses writes.
             runbook: Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume
               }}`. The message of the condition Protected says what is missing. If the phase
-              is Syncing, wait until the resync ends. If it is Degraded, restart the node
-              or agent that the message names. If that stays down, the operator rebuilds the
-              replica after spec.failover.replaceAfter (default 10 minutes), if another node
-              fits. If the phase is Faulted, see ColoFailoverFailed. Do not drain the primary's
-              node before the phase is Protected.
+              is Syncing, wait until the resync ends. If the message says that the secondary
+              does not answer, start its node or agent. Do not restart the primary. If the
+              secondary stays down, the operator rebuilds the replica after spec.failover.replaceAfter
+              (default 10 minutes), if another node fits. If the phase is Faulted, see ColoFailoverFailed.
+              Do not drain the primary's node before the phase is Protected.
             summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} has no secondary
               in sync
           expr: max by (namespace, volume) (colo_volume_primary * colo_volume_in_sync * colo_volume_connected)
@@ -72,9 +72,10 @@ spec:
               a failover to the last checkpoint would lose the writes since then.
             runbook: Look for Events CheckpointFailed and for the alert ColoReplicationError.
               With checkpoint.quiesce GuestAgent, check that the QEMU guest agent responds.
-              `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes
-              a checkpoint now. If you take checkpoints only by hand, silence this alert for
-              the volume.
+              That setting needs KubeVirt, the chart value kubevirt.freeze, and the label
+              colo.dev/vmi. `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume
+              }}` takes a checkpoint now. If you take checkpoints only by hand, silence this
+              alert for the volume.
             summary: Volume {{ $labels.namespace }}/{{ $labels.volume }} had no checkpoint
               for {{ $value | humanizeDuration }}
           expr: |-
@@ -99,7 +100,8 @@ spec:
             severity: warning
         - alert: ColoResyncWithoutProgress
           annotations:
-            description: '{{ $value | humanize1024 }}B remain, not less than ten minutes ago.'
+            description: '{{ $value | humanize1024 }}B remain. That amount has not fallen
+              in ten minutes.'
             runbook: 'Compare colo_resync_bytes_per_second with resync.maxBytesPerSecond and
               with the rate at which the guest writes. If it is 0, the secondary''s disk or
               the network between the nodes does not answer: see colo_volume_connected and
@@ -116,9 +118,10 @@ spec:
         - alert: ColoReplicationError
           annotations:
             description: 'PrimaryDisk and SecondaryDisk: the disk of {{ $labels.node }} failed.
-              Forward: {{ $labels.node }} is healthy, but the other node or the network to
-              it failed. Backup, ActiveDisk and MakeEmpty: the checkpoint buffer on {{ $labels.node
-              }} failed. FailoverCommit: a failover could not write the buffer to the disk.'
+              Forward: {{ $labels.node }} stopped replicating. Unless it also reports PrimaryDisk,
+              check the other node and the network. Backup, ActiveDisk and MakeEmpty: the
+              checkpoint buffer on {{ $labels.node }} failed. FailoverCommit: a failover could
+              not write the buffer to the disk.'
             runbook: 'The log of the agent on {{ $labels.node }} has the error (event 1404).
               Disk errors: check `dmesg`, SMART and the free space of the pool on that node.
               Buffer errors: check its free memory. Forward: check the node and the agent
@@ -188,7 +191,8 @@ spec:
           annotations:
             description: Volumes are served and replicated, but no volume fails over, and
               none is created, checkpointed or resynced. The status of the volumes is not
-              updated, so PHASE may show Protected for a volume that is not.
+              updated, so PHASE may show Protected for a volume that is not. The column UPDATED
+              shows the age of the status.
             runbook: Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator`
               and read the pods' logs. If a primary's node fails meanwhile, the failover happens
               when an operator runs again.

@@ -12,7 +12,7 @@ public sealed record ReplicatedVolumeSpec
     [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 
-    /// <summary>Level of protection if the VM's node is lost.</summary>
+    /// <summary>How your VM management uses the disk. ColoOperator starts no VM and saves no VM state.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
     /// <summary>Name of the storage pool that holds the replica on each node.</summary>
@@ -23,7 +23,10 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>Selects the nodes for the two replicas.</summary>
     public PlacementSpec Placement { get; init; } = new();
 
-    /// <summary>The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint.</summary>
+    /// <summary>
+    /// The checkpoint buffer, in which the secondary keeps the blocks that it needs to return to the last checkpoint. A change applies
+    /// when the secondary next gets a new buffer: at a resync, which you can request, or at a change of the primary.
+    /// </summary>
     public BufferSpec Buffer { get; init; } = new();
 
     /// <summary>A checkpoint is a state of the disk to which a failover can return.</summary>
@@ -54,13 +57,13 @@ public sealed record ReplicatedVolumeSpec
 
 public enum VolumeMode
 {
-    /// <summary>The VM boots again on the other node.</summary>
+    /// <summary>You restart the VM after a failover.</summary>
     HighAvailability,
 
-    /// <summary>VM state is saved with each checkpoint.</summary>
+    /// <summary>You save VM state at each checkpoint. A failover discards later writes.</summary>
     MicroCheckpoint,
 
-    /// <summary>A secondary VM runs on the other node.</summary>
+    /// <summary>Like MicroCheckpoint, with a writable disk for your secondary VM.</summary>
     Colo,
 }
 
@@ -84,7 +87,10 @@ public sealed record PlacementSpec
     [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string PrimaryNode { get; init; } = "";
 
-    /// <summary>The node for a new secondary. If it is empty, the operator chooses a node. A change does not move a replica.</summary>
+    /// <summary>
+    /// The node for a new secondary. If it is empty, the operator chooses a node. If no node has this name, the volume is not placed.
+    /// A change does not move a replica.
+    /// </summary>
     [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string SecondaryNode { get; init; } = "";
 }
@@ -110,7 +116,7 @@ public sealed record CheckpointSpec
 
     /// <summary>
     /// Time between checkpoints. A nearly full buffer can cause one earlier. The default is 30s if the recovery point is LastCheckpoint.
-    /// Otherwise a volume without this field takes no checkpoints and needs no buffer.
+    /// Otherwise a volume without this field takes no checkpoints. It still reserves buffer.sizeLimit for resyncs.
     /// </summary>
     [Bounds(Min = "100ms", Zero = "only on request")]
     public Duration? Interval { get; init; }
@@ -124,7 +130,9 @@ public enum QuiesceMode
     /// <summary>They are not frozen. The checkpoint is crash-consistent.</summary>
     None,
 
-    /// <summary>The QEMU guest agent freezes them.</summary>
+    /// <summary>
+    /// The QEMU guest agent freezes them. This needs KubeVirt, the chart value kubevirt.freeze, and the label colo.dev/vmi.
+    /// </summary>
     GuestAgent,
 }
 

@@ -104,9 +104,6 @@ public sealed record ReplicaStatus
     /// <summary>Name of the node.</summary>
     public required string Node { get; init; }
 
-    /// <summary>IP address of the node's agent.</summary>
-    public string? PodIP { get; init; }
-
     /// <summary>Role of the replica.</summary>
     public Role Role { get; init; }
 

@@ -33,7 +33,6 @@ public abstract class StatusTests(CrdFixture crd)
             new()
             {
                 Node = "node-a",
-                PodIP = "10.0.0.1",
                 Role = Role.Primary,
                 State = "Running",
                 Online = true,

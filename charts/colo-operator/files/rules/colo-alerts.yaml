@@ -14,8 +14,9 @@ groups:
             writes.
           runbook: >-
             Run `kubectl describe rvol -n {{ $labels.namespace }} {{ $labels.volume }}`. The message of the condition Protected says what
-            is missing. If the phase is Syncing, wait until the resync ends. If it is Degraded, restart the node or agent that the message
-            names. If that stays down, the operator rebuilds the replica after spec.failover.replaceAfter (default 10 minutes), if another
+            is missing. If the phase is Syncing, wait until the resync ends. If the message says that the secondary does not answer,
+            start its node or agent. Do not restart the primary.
+            If the secondary stays down, the operator rebuilds the replica after spec.failover.replaceAfter (default 10 minutes), if another
             node fits. If the phase is Faulted, see ColoFailoverFailed. Do not drain the primary's node before the phase is Protected.
       - alert: ColoVolumeSuspended
         expr: max by (namespace, volume, node) (colo_volume_suspended) == 1
@@ -60,7 +61,8 @@ groups:
             since then.
           runbook: >-
             Look for Events CheckpointFailed and for the alert ColoReplicationError. With checkpoint.quiesce GuestAgent, check that the
-            QEMU guest agent responds. `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes a checkpoint now.
+            QEMU guest agent responds. That setting needs KubeVirt, the chart value kubevirt.freeze, and the label colo.dev/vmi.
+            `kubectl colo checkpoint -n {{ $labels.namespace }} {{ $labels.volume }}` takes a checkpoint now.
             If you take checkpoints only by hand, silence this alert for the volume.
       - alert: ColoBufferNearlyFull
         expr: max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85
@@ -82,7 +84,7 @@ groups:
         annotations:
           summary: "The resync of volume {{ $labels.namespace }}/{{ $labels.volume }} makes no progress"
           description: >-
-            {{ $value | humanize1024 }}B remain, not less than ten minutes ago.
+            {{ $value | humanize1024 }}B remain. That amount has not fallen in ten minutes.
           runbook: >-
             Compare colo_resync_bytes_per_second with resync.maxBytesPerSecond and with the rate at which the guest writes. If it is 0,
             the secondary's disk or the network between the nodes does not answer: see colo_volume_connected and the alert
@@ -96,8 +98,9 @@ groups:
         annotations:
           summary: "Volume {{ $labels.namespace }}/{{ $labels.volume }}: {{ $labels.error }} error, reported by {{ $labels.node }}"
           description: >-
-            PrimaryDisk and SecondaryDisk: the disk of {{ $labels.node }} failed. Forward: {{ $labels.node }} is healthy, but the other
-            node or the network to it failed. Backup, ActiveDisk and MakeEmpty: the checkpoint buffer on {{ $labels.node }} failed.
+            PrimaryDisk and SecondaryDisk: the disk of {{ $labels.node }} failed. Forward: {{ $labels.node }} stopped replicating.
+            Unless it also reports PrimaryDisk, check the other node and the network.
+            Backup, ActiveDisk and MakeEmpty: the checkpoint buffer on {{ $labels.node }} failed.
             FailoverCommit: a failover could not write the buffer to the disk.
           runbook: >-
             The log of the agent on {{ $labels.node }} has the error (event 1404). Disk errors: check `dmesg`, SMART and the free space of
@@ -156,7 +159,7 @@ groups:
           summary: "No colo-operator is reachable"
           description: >-
             Volumes are served and replicated, but no volume fails over, and none is created, checkpointed or resynced. The status of the
-            volumes is not updated, so PHASE may show Protected for a volume that is not.
+            volumes is not updated, so PHASE may show Protected for a volume that is not. The column UPDATED shows the age of the status.
           runbook: >-
             Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator` and read the pods'
             logs. If a primary's node fails meanwhile, the failover happens when an operator runs again.
