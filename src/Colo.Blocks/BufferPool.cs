@@ -39,7 +39,7 @@ public sealed class BufferPool
 
     public long LimitBytes { get; }
 
-    public long RentedBytes => Volatile.Read(ref rentedBytes);
+    internal long RentedBytes => Volatile.Read(ref rentedBytes);
 
     public long HeldBytes => Volatile.Read(ref heldBytes);
 

@@ -73,7 +73,7 @@ public sealed class ProgramCommand<T>
     private string[]? Given(ProgramOption option, ParseResult parsed, IDictionary environment) =>
         parsed.GetResult(option.Syntax) is { Implicit: false } result ? [.. result.Tokens.Select(t => t.Value)]
         : environment[VariableOf(option)] is string { Length: > 0 } set ? option.Split(set)
-        : option.PodVariable.Length > 0 && environment[option.PodVariable] is string { Length: > 0 } told ? option.Split(told)
+        : option.PodVariable.Length > 0 && environment[option.PodVariable] is string { Length: > 0 } fromPod ? option.Split(fromPod)
         : null;
 
     private void RequireNoErrors(ParseResult parsed)

@@ -28,5 +28,5 @@ public sealed class FileOpenException(FileOpenError error, string path, string c
 
     public string Path { get; } = path;
 
-    public int? HolderPid { get; } = holderPid;
+    internal int? HolderPid { get; } = holderPid;
 }

@@ -46,7 +46,7 @@ public sealed class RawFile : ILocalDisk
     public DeviceCapabilities Capabilities { get; }
 
     /// <summary>Lets tests check that a request stayed on the fast path.</summary>
-    public long SlowPathRequests => workers.Submitted;
+    internal long SlowPathRequests => workers.Submitted;
 
     public BlockStatus FlushFailure => durability.Failure;
 
@@ -203,7 +203,7 @@ public sealed class RawFile : ILocalDisk
         }
     }
 
-    public long GetAllocatedBytes()
+    internal long GetAllocatedBytes()
     {
         if (!descriptor.TryEnter())
         {

@@ -49,8 +49,6 @@ public static class ResourceTypes
 
     public static ResourceType<V1Pod> Pods { get; } = Core<V1Pod>("pods", "Pod");
 
-    public static ResourceType<V1ConfigMap> ConfigMaps { get; } = Core<V1ConfigMap>("configmaps", "ConfigMap");
-
     public static ResourceType<Corev1Event> Events { get; } = Core<Corev1Event>("events", "Event");
 
     public static ResourceType<V1Lease> Leases { get; } = new("coordination.k8s.io", "v1", "leases") { Kind = "Lease" };

@@ -33,7 +33,7 @@ public sealed class WorkQueue : IDisposable
 
     public string Name { get; }
 
-    public int Depth => ready.Reader.Count;
+    internal int Depth => ready.Reader.Count;
 
     public void Add(ObjectKey key)
     {

@@ -106,7 +106,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
 
         if (seen is not null && seen.Value.Spec?.HolderIdentity != options.Identity)
         {
-            return string.IsNullOrEmpty(seen.Value.Spec?.HolderIdentity) ? "nobody" : seen.Value.Spec.HolderIdentity;
+            return string.IsNullOrEmpty(seen.Value.Spec?.HolderIdentity) ? "(no holder)" : seen.Value.Spec.HolderIdentity;
         }
 
         await WriteAsync(options.Identity, isNewTerm: false, token);
@@ -152,7 +152,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
 
     private void LogHolder()
     {
-        string holder = seen?.Value.Spec?.HolderIdentity ?? "nobody, it was deleted";
+        string holder = seen?.Value.Spec?.HolderIdentity ?? "(Lease deleted)";
         if (holder != loggedHolder)
         {
             loggedHolder = holder;

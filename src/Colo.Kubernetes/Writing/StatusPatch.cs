@@ -29,7 +29,8 @@ internal static class StatusPatch
             }
         }
 
-        if (patch.Count > 0 || seen[ObservedGeneration] is not JsonValue told || !told.TryGetValue(out long value) || value != generation)
+        if (patch.Count > 0 || seen[ObservedGeneration] is not JsonValue observed
+            || !observed.TryGetValue(out long value) || value != generation)
         {
             patch[ObservedGeneration] = generation;
         }

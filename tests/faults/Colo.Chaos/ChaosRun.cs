@@ -87,7 +87,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
     {
         report.Round = round;
         IReadOnlyList<Fault> faults = FaultSchedule.Round(plan.Seed, round, testbed.Links.IsIsolated);
-        VolumeRecord before = watch.Last!;
+        ObservedStatus before = watch.Last!;
         log(string.Create(CultureInfo.InvariantCulture,
             $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
         guests.Start(testbed, round);
@@ -107,7 +107,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
             await guests.StopAsync();
         }
 
-        VolumeRecord after = await ProtectedAsync(testbed, watch, token);
+        ObservedStatus after = await ProtectedAsync(testbed, watch, token);
         report.Failures.AddRange(await checks.RunAsync(after));
         report.OverlaysChecked = checks.OverlaysChecked;
         if (watch.Fault is { } fault)
@@ -124,12 +124,12 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         await UntilAsync(testbed, () => guests.Writes >= wanted, "the guests' writes are answered", token);
     }
 
-    private static async Task<VolumeRecord> ProtectedAsync(Testbed testbed, RecordWatch watch, CancellationToken token)
+    private static async Task<ObservedStatus> ProtectedAsync(Testbed testbed, RecordWatch watch, CancellationToken token)
     {
         // Read the record again, because the last reading may predate the healing.
         await UntilAsync(testbed, async () => await testbed.ReadRecordAsync() is { Phase: "Protected", SecondaryState: "InSync" },
             "the volume is Protected", token);
-        VolumeRecord? record = null;
+        ObservedStatus? record = null;
         await UntilAsync(testbed, async () =>
             (record = await testbed.ReadRecordAsync()) is { Secondary: not null } && watch.Last is not null, "the arbiter answers", token);
         return record!;

@@ -30,7 +30,7 @@ internal sealed class Report
 
     public int MovedRounds { get; private set; }
 
-    public void RoundEnded(TimeSpan silence, TimeSpan heal, VolumeRecord before, VolumeRecord after, bool hadSwitchover)
+    public void RoundEnded(TimeSpan silence, TimeSpan heal, ObservedStatus before, ObservedStatus after, bool hadSwitchover)
     {
         silences.Add(silence);
         heals.Add(heal);

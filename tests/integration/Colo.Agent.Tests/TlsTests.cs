@@ -158,7 +158,7 @@ public sealed class TlsTests : IDisposable
         // The connection that was there goes on; a new one is made with the new certificates.
         await Guest.WriteAsync(pair.A.GuestUri(uid), 1, "0", "64k");
         await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
-        await Eventually.TrueAsync(async () => await IsAttachedAsync(pair, uid), "attached anew");
+        await Eventually.TrueAsync(async () => await IsAttachedAsync(pair, uid), "attached again");
 
         // An incomplete set of files is not loaded.
         await File.WriteAllTextAsync(Path.Combine(mounted, "..data", "tls.key"), "no key");

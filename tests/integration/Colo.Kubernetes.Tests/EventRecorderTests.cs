@@ -59,7 +59,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
         await Eventually.TrueAsync(async () => (await EventsAsync(about)).Count == 1, "told");
         await kube.Admin.OutputAsync("delete", "events", "--all", "-n", about.NamespaceProperty);
         recording.Recorder.Record(about, EventType.Normal, "Again", "and again");
-        await Eventually.TrueAsync(async () => (await EventsAsync(about)) is [{ Count: 2 }], "told anew");
+        await Eventually.TrueAsync(async () => (await EventsAsync(about)) is [{ Count: 2 }], "the Event is sent again");
     }
 
     [Fact]
@@ -96,7 +96,7 @@ public sealed class EventRecorderTests(KubeApiServerFixture kube) : IDisposable
     private async Task<V1ObjectReference> AboutAsync()
     {
         string ns = await kube.NewNamespaceAsync();
-        return ResourceTypes.ConfigMaps.ReferenceTo(await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("one"), default));
+        return Cluster.ConfigMapType.ReferenceTo(await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("one"), default));
     }
 
     private async Task<IReadOnlyList<Corev1Event>> EventsAsync(V1ObjectReference about)

@@ -29,7 +29,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await CreateAsync(maps, ns, "stays", "goes", "returns");
         await using ApiProxy proxy = new(direct) { Interfere = url => IsWatch(url) ? ProxyAnswer.Empty : null };
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
         await following.Informer.Synced;
         Resource<V1ConfigMap> former = following.Informer.Get(new ObjectKey(ns, "returns"))!;
 
@@ -66,7 +66,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         };
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
         await using Following<V1ConfigMap> following =
-            new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns, PageSize = 2 });
+            new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns, PageSize = 2 });
         await following.Informer.Synced;
         following.Changes.ShouldBe(["+a", "+b", "+c", "+d", "+e"], ignoreOrder: true);
     }
@@ -78,7 +78,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(direct);
         await using Forwarder forwarder = new(kube.Server.Address);
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, forwarder.Address);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
         await following.Informer.Synced;
         await CreateAsync(maps, ns, "goes");
         await Eventually.TrueAsync(() => following.Changes.Contains("+goes"), "the watch works");
@@ -87,7 +87,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await maps.DeleteAsync(new ObjectKey(ns, "goes"), null, default);
         await CreateAsync(maps, ns, "comes");
         int before = following.Informer.Requests.Watches;
-        await Eventually.TrueAsync(() => following.Informer.Requests.Watches > before, "nobody said anything, so it asks again");
+        await Eventually.TrueAsync(() => following.Informer.Requests.Watches > before, "the idle watch is reopened");
         following.Changes.ShouldBe(["+goes"]);
         forwarder.Heal();
         await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "what happened meanwhile arrives");
@@ -102,7 +102,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(direct);
         await using Forwarder forwarder = new(kube.Server.Address);
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, forwarder.Address);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
         await following.Informer.Synced;
         forwarder.Strand();
         await CreateAsync(maps, ns, "one");
@@ -123,7 +123,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         };
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
         long start = Stopwatch.GetTimestamp();
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
         await Eventually.TrueAsync(() => asked >= 6, "it keeps asking");
 
         // The delays are 200, 400 and 800 ms, then one second each. Jitter can at most halve them.
@@ -138,7 +138,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await using Forwarder forwarder = new(kube.Server.Address);
         forwarder.Cut();
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, forwarder.Address);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
         await Eventually.TrueAsync(() => following.Informer.Requests.Lists >= 2, "it keeps trying");
         following.Informer.Synced.IsCompleted.ShouldBeFalse();
         following.Informer.SilentFor.ShouldBeNull();

@@ -22,7 +22,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
         await maps.CreateAsync(ns, Cluster.ConfigMap("before"), default);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
         await following.Informer.Synced;
         following.Changes.ShouldContain("+before", "Synced promises that the first list was reported");
 
@@ -46,7 +46,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         await Parallel.ForEachAsync(names, async (name, token) =>
             await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap(name), token));
         await using Following<V1ConfigMap> following =
-            new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns, PageSize = 5 });
+            new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns, PageSize = 5 });
         await following.Informer.Synced;
         following.Names.ShouldBe(names);
         (await Cluster.ConfigMaps(client).ListAsync(new ListOptions { Namespace = ns }, default)).Items.Count.ShouldBe(names.Length);
@@ -60,7 +60,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         await maps.CreateAsync(ns, Cluster.ConfigMap("mine", label: "a"), default);
         await maps.CreateAsync(ns, Cluster.ConfigMap("other", label: "b"), default);
         await using Following<V1ConfigMap> following =
-            new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns, LabelSelector = "group=a" });
+            new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns, LabelSelector = "group=a" });
         await following.Informer.Synced;
         following.Names.ShouldBe(["mine"]);
 
@@ -111,7 +111,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         string[] large = [.. Enumerable.Range(0, 40).Select(i => $"large-{i:00}")];
         await Parallel.ForEachAsync(large, async (name, token) => await maps.CreateAsync(ns, Cluster.ConfigMap(name, megabyte), token));
         Informer<V1ConfigMap> informer = new(
-            client, ResourceTypes.ConfigMaps with { MaxObjectBytes = 4096 }, new InformerOptions { Namespace = ns }, TimeProvider.System,
+            client, Cluster.ConfigMapType with { MaxObjectBytes = 4096 }, new InformerOptions { Namespace = ns }, TimeProvider.System,
             NullLogger.Instance);
         List<UnreadableObject> unreadable = [];
         informer.Unreadable += unreadable.Add;
@@ -175,7 +175,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
     public async Task A_handler_that_throws_stops_nothing()
     {
         string ns = await kube.NewNamespaceAsync();
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
         following.Informer.Changed += _ => throw new InvalidOperationException("a bug of the handler");
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("one"), default);
         await Cluster.ConfigMaps(client).CreateAsync(ns, Cluster.ConfigMap("two"), default);
@@ -190,7 +190,7 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
         ParallelOptions parallel = new() { MaxDegreeOfParallelism = 16 };
         await Parallel.ForAsync(0, Count, parallel, async (i, token) => await maps.CreateAsync(ns, Cluster.ConfigMap($"map-{i}"), token));
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, new InformerOptions { Namespace = ns });
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
         await following.Informer.Synced;
         following.Informer.List().Count.ShouldBe(Count);
         following.Informer.List().ShouldBeSameAs(following.Informer.List(), "no copy is made where nothing changed");

@@ -54,9 +54,9 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     {
         await using Forwarder forwarder = new(kube.Server.Address);
         using k8s.Kubernetes through = Cluster.Connect(kube.Server, forwarder.Address);
-        ResourceClient<V1ConfigMap> maps = new(through, ResourceTypes.ConfigMaps) { RequestTimeout = TimeSpan.FromSeconds(1) };
+        ResourceClient<V1ConfigMap> maps = new(through, Cluster.ConfigMapType) { RequestTimeout = TimeSpan.FromSeconds(1) };
         ObjectKey key = new("default", "one");
-        ResourceClient<V1ConfigMap> patient = new(through, ResourceTypes.ConfigMaps);
+        ResourceClient<V1ConfigMap> patient = new(through, Cluster.ConfigMapType);
         (await patient.FindAsync(key, default)).ShouldBeNull();
         forwarder.Silence();
         ApiException silent = await Should.ThrowAsync<ApiException>(() => maps.GetAsync(key, default));
@@ -79,7 +79,7 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
 
         await using Forwarder forwarder = new(kube.Server.Address);
         using k8s.Kubernetes through = Cluster.Connect(kube.Server, forwarder.Address);
-        ResourceClient<V1ConfigMap> maps = new(through, ResourceTypes.ConfigMaps) { RequestTimeout = TimeSpan.FromSeconds(1) };
+        ResourceClient<V1ConfigMap> maps = new(through, Cluster.ConfigMapType) { RequestTimeout = TimeSpan.FromSeconds(1) };
         ListOptions all = new() { Namespace = ns };
         (await maps.EnumerateAsync(all, pageSize: 2, default).Select(m => m.Key.Name).ToArrayAsync()).ShouldBe(names);
 

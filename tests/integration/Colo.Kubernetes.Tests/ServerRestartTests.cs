@@ -25,7 +25,7 @@ public sealed class ServerRestartTests
         await CreateAsync(maps, 0, 30);
         await using Forwarder forwarder = new(server.Address);
         using k8s.Kubernetes client = Cluster.Connect(server, forwarder.Address);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient);
         await following.Informer.Synced;
 
         for (int round = 1; round <= 3; round++)
@@ -61,7 +61,7 @@ public sealed class ServerRestartTests
         using k8s.Kubernetes client = Cluster.Connect(server);
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
         await CreateAsync(maps, 0, 3);
-        await using Following<V1ConfigMap> following = new(client, ResourceTypes.ConfigMaps, Impatient);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient);
         await following.Informer.Synced;
 
         await server.StopAsync();

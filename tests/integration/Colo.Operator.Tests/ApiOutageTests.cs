@@ -40,7 +40,7 @@ public sealed class ApiOutageTests
             await Eventually.TrueAsync(
                 async () =>
                     await cluster.StatusAsync("v", "secondaryState") == "InSync" && await cluster.StatusAsync("v", "phase") == "Protected",
-                "the copy is made anew");
+                "the replica is rebuilt");
             await guest.VerifyAsync();
         }
         finally

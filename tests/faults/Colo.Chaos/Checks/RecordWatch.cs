@@ -19,7 +19,7 @@ internal sealed class RecordWatch : IAsyncDisposable
     }
 
     /// <summary>The most recently read record.</summary>
-    public VolumeRecord? Last { get; private set; }
+    public ObservedStatus? Last { get; private set; }
 
     public string? Fault { get; private set; }
 

@@ -25,7 +25,7 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
 
     public int OverlaysChecked { get; private set; }
 
-    public async Task<IReadOnlyList<string>> RunAsync(VolumeRecord record)
+    public async Task<IReadOnlyList<string>> RunAsync(ObservedStatus record)
     {
         List<string> wrong = [];
         NbdEndpoint primary = NbdEndpoint.Unix(testbed.GuestSocket(record.Primary!));
@@ -46,7 +46,7 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
         return wrong;
     }
 
-    private async Task<IEnumerable<string>> DisksAsync(VolumeRecord record)
+    private async Task<IEnumerable<string>> DisksAsync(ObservedStatus record)
     {
         long start = System.Diagnostics.Stopwatch.GetTimestamp();
         while (true)

@@ -18,10 +18,10 @@ internal sealed class Injector(Testbed testbed, Guests guests)
     public IReadOnlyDictionary<FaultKind, int> Counts => counts;
 
     /// <summary>Injects the faults on schedule. Returns when all are healed, even if the run is cancelled.</summary>
-    public Task RunAsync(IReadOnlyList<Fault> faults, VolumeRecord now, CancellationToken token) =>
+    public Task RunAsync(IReadOnlyList<Fault> faults, ObservedStatus now, CancellationToken token) =>
         Task.WhenAll(faults.Select(f => RunAsync(f, now, token)));
 
-    private async Task RunAsync(Fault fault, VolumeRecord now, CancellationToken token)
+    private async Task RunAsync(Fault fault, ObservedStatus now, CancellationToken token)
     {
         Func<Task>? heal = null;
         try
@@ -44,7 +44,7 @@ internal sealed class Injector(Testbed testbed, Guests guests)
         }
     }
 
-    private Task<Func<Task>> BeginAsync(Fault fault, VolumeRecord now)
+    private Task<Func<Task>> BeginAsync(Fault fault, ObservedStatus now)
     {
         string primary = now.Primary ?? Testbed.Nodes[0];
         string secondary = now.Secondary ?? Testbed.Nodes.First(n => n != primary);

@@ -72,8 +72,8 @@ internal sealed class Testbed : IAsyncDisposable
     public Task<JsonNode?> ReadAsync() => TrySendAsync(api!.SendAsync(HttpMethod.Get, VolumePath));
 
     /// <summary>Null if the API server does not answer, or there is no record.</summary>
-    public async Task<VolumeRecord?> ReadRecordAsync() =>
-        await ReadAsync() is { } volume && VolumeRecord.Parse(volume) is { Term: > 0 } record ? record : null;
+    public async Task<ObservedStatus?> ReadRecordAsync() =>
+        await ReadAsync() is { } volume && ObservedStatus.Parse(volume) is { Term: > 0 } record ? record : null;
 
     public async Task ReplaceStatusAsync(Func<JsonNode?, JsonNode?> change)
     {
@@ -214,10 +214,10 @@ internal sealed class Testbed : IAsyncDisposable
 
 /// <summary>The volume's record, as read from its status.</summary>
 /// <param name="Switchover">Time of the last request if it was a fulfilled switchover, or else null.</param>
-internal sealed record VolumeRecord(
+internal sealed record ObservedStatus(
     long Term, string? Primary, string? Secondary, string? SecondaryState, string? Phase, string? Switchover)
 {
-    public static VolumeRecord Parse(JsonNode volume)
+    public static ObservedStatus Parse(JsonNode volume)
     {
         JsonNode? status = volume["status"];
         return new(

@@ -258,7 +258,7 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="ColoFailoverFailed",alertstate="firing",namespace="vms",volume="db",severity="critical"}'
             value: 1
-  - name: ColoFailoverFailed fires where nobody but the operator is left to tell
+  - name: ColoFailoverFailed fires if only the operator reports the volume
     interval: 15s
     input_series:
       - series: 'colo_volume_phase{namespace="vms",volume="db",phase="Protected"}'

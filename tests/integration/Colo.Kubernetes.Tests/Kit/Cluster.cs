@@ -9,6 +9,8 @@ namespace Colo.Kubernetes.Tests.Kit;
 /// <summary>Clients of a test's API server, and the objects that tests make there.</summary>
 internal static class Cluster
 {
+    public static ResourceType<V1ConfigMap> ConfigMapType { get; } = new("", "v1", "configmaps") { Kind = "ConfigMap" };
+
     public static k8s.Kubernetes Connect(KubeApiServer server, Uri? through = null)
     {
         KubernetesClientConfiguration configuration = KubernetesConnection.FindConfiguration(server.AdminKubeconfig);
@@ -35,5 +37,5 @@ internal static class Cluster
 
     public static JsonObject ValuePatch(string value) => new() { ["data"] = new JsonObject { ["value"] = value } };
 
-    public static ResourceClient<V1ConfigMap> ConfigMaps(IKubernetes client) => new(client, ResourceTypes.ConfigMaps);
+    public static ResourceClient<V1ConfigMap> ConfigMaps(IKubernetes client) => new(client, ConfigMapType);
 }
