@@ -68,6 +68,9 @@ internal sealed class NbdConnection
     /// <summary>The device may be executing requests of this connection. Guarded by the export's lock.</summary>
     public bool HasRequests { get; set; }
 
+    /// <summary>The client has sent a request that changes data. Guarded by the export's lock.</summary>
+    public bool IsWriter { get; set; }
+
     /// <summary>Set just before the reply to NBD_OPT_GO.</summary>
     public NbdExport? Export { get; private set; }
 
@@ -124,8 +127,8 @@ internal sealed class NbdConnection
     }
 
     /// <summary>
-    /// A newer connection calls this before its first request. Waits until this client is proven alive, is gone, or has no pending
-    /// request.
+    /// Another connection calls this before its first request or change. Waits until this client is proven alive, is gone, or has no
+    /// pending request.
     /// </summary>
     public void WaitUntilProbedOrIdle(long entry)
     {
@@ -135,7 +138,7 @@ internal sealed class NbdConnection
             current.RequireProbe(entry);
             while (current.HasUnprobedRequests(entry) && !clientDisconnected)
             {
-                current.WaitUntilPumped();
+                current.WaitUntilPumpedOrProbed(entry);
                 ProbeClient(current, queue, () => !current.HasPending || !current.HasUnprobedRequests(entry));
             }
         }
@@ -328,9 +331,9 @@ internal sealed class NbdConnection
             do
             {
                 entries = Export!.Entries;
-                probeSent = replies.TrySendProbe();
+                probeSent = replies.TrySendProbe(isOwner);
             }
-            while (!probeSent && session.WaitUntilCanProbe());
+            while (!probeSent && session.WaitUntilCanProbe(isOwner));
 
             lives = probeSent ? ((IAbortable)transport).WaitUntilAcknowledged(isObsolete) : isObsolete() ? null : false;
         }
@@ -350,6 +353,7 @@ internal sealed class NbdConnection
     {
         const string ClientClosed = "the client disconnected";
         bool hasBegun = false;
+        session.NeedsFence = true;
         try
         {
             while (true)
@@ -370,6 +374,14 @@ internal sealed class NbdConnection
 
                         hasBegun = true;
                         session.Received(received);
+                        break;
+                    case PumpResult.NeedFence:
+                        if (!Export!.TryBeginChanges(this, session, options.Threads))
+                        {
+                            return ClientClosed;
+                        }
+
+                        session.NeedsFence = false;
                         break;
                     case PumpResult.NeedProbe:
                         ProbeClient(session, replies, () => IsAborted || !session.NeedsProbe, isOwner: true);

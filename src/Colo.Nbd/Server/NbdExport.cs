@@ -11,7 +11,7 @@ public sealed class NbdExport
     private readonly Dictionary<long, NbdConnection> connections = [];
     private long entries;
 
-    /// <summary>Entry number of the latest connection that has sent a request. A port probe sends none.</summary>
+    /// <summary>The highest entry number of a first change, or of a connection that has sent a request. A port probe sends none.</summary>
     private long latestInUse;
 
     private bool closed;
@@ -101,6 +101,7 @@ public sealed class NbdExport
         return DisconnectAllAsync();
     }
 
+    /// <summary>A logical clock. Each connection draws a number when it enters, and another at its first change.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
     internal bool IsClosed
@@ -159,13 +160,36 @@ public sealed class NbdExport
 
         lock (connections)
         {
-            while (connections.Values.Any(other => other != connection && other.HasRequests && other.EndIfClientIsGone()))
-            {
-                threads.Wait(connections);
-            }
-
-            connection.HasRequests = !connection.EndIfClientIsGone();
+            connection.HasRequests = TryWaitForDeadClientsLocked(connection, threads) && !connection.EndIfClientIsGone();
             return connection.HasRequests;
+        }
+    }
+
+    /// <summary>
+    /// Repeats <see cref="TryBeginRequests"/> before the first change of a connection, against older and newer ones. A standby guest
+    /// connects and reads long before its predecessor dies.
+    /// </summary>
+    internal bool TryBeginChanges(NbdConnection connection, TransmissionSession session, ConnectionThreads threads)
+    {
+        NbdConnection[] writers;
+        long entry;
+        lock (connections)
+        {
+            // A connection that has only read needs no probe yet. It gets one here, before its own first change.
+            session.RequireProbe(latestInUse);
+            writers = [.. connections.Values.Where(other => other.IsWriter)];
+            connection.IsWriter = true;
+            latestInUse = entry = Interlocked.Increment(ref entries);
+        }
+
+        foreach (NbdConnection other in writers)
+        {
+            other.WaitUntilProbedOrIdle(entry);
+        }
+
+        lock (connections)
+        {
+            return TryWaitForDeadClientsLocked(connection, threads);
         }
     }
 
@@ -192,6 +216,21 @@ public sealed class NbdExport
             Disconnected?.Invoke(connection.Info!);
             Access?.Leave(connection, connection.Threads);
         }
+    }
+
+    private bool TryWaitForDeadClientsLocked(NbdConnection connection, ConnectionThreads threads)
+    {
+        while (connections.Values.Any(other => other != connection && other.HasRequests && other.EndIfClientIsGone()))
+        {
+            if (connection.EndIfClientIsGone())
+            {
+                return false; // two dead clients would wait for each other
+            }
+
+            threads.Wait(connections);
+        }
+
+        return true;
     }
 }
 

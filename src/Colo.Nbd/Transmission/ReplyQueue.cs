@@ -95,14 +95,11 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     }
 
     /// <summary>See <see cref="TrySendProbe"/>. Once false, it stays so until a reply is committed.</summary>
-    public bool CanSendProbe
+    public bool CanSendProbe(bool isOwner)
     {
-        get
+        lock (gate)
         {
-            lock (gate)
-            {
-                return sending || broken || gathered.Count > 0 || probeBytesSent < sizeof(uint);
-            }
+            return sending || broken || gathered.Count > 0 || probeBytesSent < MaxProbeBytes(isOwner);
         }
     }
 
@@ -110,8 +107,8 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     /// Sends data for a liveness probe: the queued replies, or else the next byte of the next reply's magic number. Thread-safe. Blocks
     /// if the client reads slowly.
     /// </summary>
-    /// <returns>False if the whole magic number was already sent in advance.</returns>
-    public bool TrySendProbe()
+    /// <returns>False if no byte of the magic number is left for this caller.</returns>
+    public bool TrySendProbe(bool isOwner)
     {
         Span<byte> magic = stackalloc byte[sizeof(uint)];
         BinaryPrimitives.WriteUInt32BigEndian(magic, ReplyEncoding.Magic(Format));
@@ -119,7 +116,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (!sending && gathered.Count == 0 && !broken)
             {
-                if (probeBytesSent == magic.Length)
+                if (probeBytesSent >= MaxProbeBytes(isOwner))
                 {
                     return false;
                 }
@@ -176,6 +173,9 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         handedOver.Dispose();
         idle.Dispose();
     }
+
+    /// <summary>The last byte is kept for the connection's own thread, which needs it to start a request and so get a new reply.</summary>
+    private static int MaxProbeBytes(bool isOwner) => isOwner ? sizeof(uint) : sizeof(uint) - 1;
 
     private ReplyReservation ReserveLocked(int lengthBytes)
     {

@@ -1,12 +1,12 @@
 namespace Colo.Nbd.Transmission;
 
 // TCP may deliver the requests of a killed client minutes later, when its successor is already writing. So after a newer
-// connection has sent a request, this client must pass a liveness probe before its next request starts.
+// connection has sent its first request, or any other its first change, this client must pass a liveness probe.
 internal sealed partial class TransmissionSession
 {
     /// <summary>
-    /// Holds back new requests until a probe succeeds, because connection number <paramref name="entry"/> is about to start its first
-    /// request.
+    /// Holds back new requests until a probe succeeds, because another connection is about to start its first request or change.
+    /// <paramref name="entry"/> is its number from <see cref="NbdExport.Entries"/>.
     /// </summary>
     public void RequireProbe(long entry)
     {
@@ -49,17 +49,16 @@ internal sealed partial class TransmissionSession
     }
 
     /// <summary>Waits until a probe can be sent. Returns false if it cannot and no pending request will produce a reply.</summary>
-    public bool WaitUntilCanProbe()
+    public bool WaitUntilCanProbe(bool isOwner)
     {
-        WaitWhile(() => HasPending && !replies.CanSendProbe);
-        return replies.CanSendProbe;
+        WaitWhile(() => HasPending && !replies.CanSendProbe(isOwner));
+        return replies.CanSendProbe(isOwner);
     }
 
-    public void WaitUntilPumped() => WaitWhile(() => pumping);
+    public void WaitUntilPumpedOrProbed(long entry) => WaitWhile(() => pumping && HasUnprobedRequests(entry));
 
     /// <summary>
-    /// True if requests are pending or starting, and the client has passed no probe since connection number <paramref name="entry"/>
-    /// arrived.
+    /// True if requests are pending or starting, and the client has passed no probe since number <paramref name="entry"/> was drawn.
     /// </summary>
     public bool HasUnprobedRequests(long entry) => (pumping || HasPending) && Volatile.Read(ref aliveSince) < entry;
 }

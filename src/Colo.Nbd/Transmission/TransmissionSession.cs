@@ -17,6 +17,9 @@ internal enum PumpResult
     /// <summary>Probe the client before the next request. See <see cref="TransmissionSession.RequireProbe"/>.</summary>
     NeedProbe,
 
+    /// <summary>The next request is the first change. See <see cref="NbdExport.TryBeginChanges"/>.</summary>
+    NeedFence,
+
     Closed,
 }
 
@@ -92,7 +95,10 @@ internal sealed partial class TransmissionSession
 
     public void Received(int count) => window.Buffer.Received(count);
 
-    /// <summary>True if a newer connection is in use and this client has not passed a probe since.</summary>
+    /// <summary>While true, <see cref="Pump"/> stops before a request that changes data.</summary>
+    public bool NeedsFence { get; set; }
+
+    /// <summary>True if another connection has required a probe and this client has not passed one since.</summary>
     public bool NeedsProbe => shared is not null && Volatile.Read(ref aliveSince) < Volatile.Read(ref probeRequiredBy);
 
     public PumpResult Pump()
@@ -241,6 +247,13 @@ internal sealed partial class TransmissionSession
         if (window.Buffer.Available < wholeBytes)
         {
             blockedBy = NeedBytes(wholeBytes);
+            return false;
+        }
+
+        // Fence first. A reply allows only four probes, so a request must start after each of them.
+        if (NeedsFence && request.Command is NbdCommand.Write or NbdCommand.WriteZeroes or NbdCommand.Trim)
+        {
+            blockedBy = PumpResult.NeedFence;
             return false;
         }
 

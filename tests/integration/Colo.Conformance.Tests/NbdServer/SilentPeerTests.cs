@@ -85,6 +85,70 @@ public sealed class SilentPeerTests : IAsyncLifetime
         (await Tool.RunAsync(read[0], read[1..])).EnsureSuccess().ShouldContain("NNNN");
     }
 
+    [Theory]
+    [InlineData("h.pwrite(b'o' * 4096, 0)")]
+    [InlineData("h.pread(512, 0)")]
+    public async Task A_late_write_does_not_overwrite_a_standby_that_had_only_read(string earlierRequest)
+    {
+        MemoryDisk disk = new(1 << 20);
+        await using NbdServer server = new(
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] }, new NbdExportTable(new NbdExport("disk", disk)));
+        await server.StartAsync();
+        int port = ((IPEndPoint)server.Endpoints[0]).Port;
+        string[] next = Client($"nbd://127.0.0.1:{port}/disk", """
+            h.pread(512, 0)
+            print('ready', flush=True)
+            input()
+            h.pwrite(b'N' * 4096, 0)
+            h.flush()
+            """);
+        await using RunningTool standby = RunningTool.Start(next[0], next[1..]);
+        await ReadyAsync(standby);
+        await using RunningTool active = RunningTool.Start("ip", ["netns", "exec", name, .. Client($"nbd://{Host}:{port}/disk", $"""
+            import os
+            {earlierRequest}
+            print('ready', flush=True)
+            input()
+            h.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b'L' * 4096)), 0)
+            os._exit(0)
+            """)]);
+        await ReadyAsync(active);
+
+        await IpAsync("-n", name, "neigh", "replace", Host, "dev", "there", "lladdr", "02:00:00:00:00:01", "nud", "permanent");
+        await active.Process.StandardInput.WriteLineAsync();
+        (await active.WaitAsync()).EnsureSuccess();
+        await standby.Process.StandardInput.WriteLineAsync();
+        (await standby.WaitAsync()).EnsureSuccess();
+
+        await IpAsync("-n", name, "neigh", "del", Host, "dev", "there");
+        await Eventually.TrueAsync(() => server.ConnectionCount == 0, "the end of the dead client has arrived");
+        disk.Content[..4].ToArray().ShouldBe("NNNN"u8.ToArray());
+    }
+
+    [Fact]
+    public async Task Connections_that_begin_to_write_at_once_are_all_served()
+    {
+        MemoryDisk disk = new(1 << 20) { Gate = async (_, _) => await Task.Yield() };
+        await using NbdServer server = new(
+            new() { Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Loopback, 0))] },
+            new NbdExportTable(new NbdExport("disk", disk)));
+        await server.StartAsync();
+        string[] client = Client($"nbd://127.0.0.1:{((IPEndPoint)server.Endpoints[0]).Port}/disk", """
+            import concurrent.futures, threading
+            together = threading.Barrier(12)
+            def work(i):
+                one = nbd.NBD()
+                one.connect_uri(uri)
+                one.pread(512, 0)
+                together.wait()
+                for j in range(50):
+                    one.pwrite(bytes([j]) * 512, 512 * i)
+                return one.pread(512, 512 * i)[0]
+            assert list(concurrent.futures.ThreadPoolExecutor(12).map(work, range(12))) == [49] * 12
+            """);
+        (await Tool.RunAsync(client[0], client[1..])).EnsureSuccess();
+    }
+
     [Fact]
     public async Task A_live_client_stays_connected_when_others_connect()
     {

@@ -37,6 +37,18 @@ public sealed class SuccessorTests
         scene.ShouldHold(1024, new byte[512]);
     }
 
+    [Fact]
+    public async Task The_first_write_of_a_standby_waits_for_a_client_that_was_killed_after_its_first_read()
+    {
+        await using Fixture scene = await Fixture.StartAsync(maxRequestsInFlight: 256);
+        RawClient standby = scene.Open();
+        standby.ReadDisk(0, 512);
+        scene.Former.Request(NbdCommand.Write, 1, 0, 512, payload: Old);
+        await scene.Begun.Task;
+        await scene.KillFormerAndWriteAsync(offset: 0, standby);
+        scene.ShouldHold(0, New);
+    }
+
     /// <summary>A disk that blocks its first write until released, and a connected client.</summary>
     private sealed class Fixture : IAsyncDisposable
     {
@@ -65,11 +77,13 @@ public sealed class SuccessorTests
             return scene;
         }
 
+        public RawClient Open() => server.Open();
+
         /// <summary>Releases the disk when the new client waits for the old one, or wrongly gets its reply.</summary>
-        public async Task<RawClient> KillFormerAndWriteAsync(int offset)
+        public async Task<RawClient> KillFormerAndWriteAsync(int offset, RawClient? standby = null)
         {
             Former.Dispose();
-            RawClient next = server.Open();
+            RawClient next = standby ?? Open();
             next.Request(NbdCommand.Write, 9, (ulong)offset, 512, payload: New);
             await Eventually.TrueAsync(
                 () => next.Socket.Available > 0 || threads.Waiting.Count == 2, "the new client's write is answered or waits");
