@@ -82,6 +82,7 @@ internal sealed class ConnectionLoop : IAsyncDisposable
             Enter(NbdClientEvent.HandshakeDone, reason: null);
             NbdClientLog.Connected(options.Logger, options.Endpoint, export.SizeBytes, export.Flags);
             StartTimeoutTimer();
+            pipeline.Attach(transport!, export.ExtendedHeaders); // first, or an immediate close would send no NBD_CMD_DISC
             opened.SetResult(export);
             Transmit(export);
         }
@@ -137,7 +138,6 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     private NbdClientException ReceiveUntilLost(NbdExportInfo export)
     {
         ReplyReceiver receiver = new(pipeline, export, options, receiveBuffer);
-        pipeline.Attach(transport!, export.ExtendedHeaders);
         try
         {
             receiver.Run(transport!);
