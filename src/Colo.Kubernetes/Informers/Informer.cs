@@ -137,6 +137,13 @@ public sealed class Informer<T>
 
         TimeSpan lasted = time.GetElapsedTime(opened);
         log.WatchEnded(type.Plural, lasted, version!);
+        if (SilentFor > options.WatchTimeout && SilentFor > options.IdleTimeout)
+        {
+            // A server that was restored from a backup may accept a watch from a version that it has not reached, and send nothing.
+            log.Relisting(type.Plural, "the watch gets neither events nor bookmarks");
+            version = null;
+        }
+
         return receivedAny || lasted >= options.IdleTimeout || lasted >= options.WatchTimeout;
     }
 

@@ -96,6 +96,21 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
+    public async Task Watches_that_are_accepted_but_stay_empty_lead_to_a_list()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        await using ApiProxy proxy = new(direct) { Interfere = url => IsWatch(url) ? ProxyAnswer.Empty : null };
+        using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
+        await using Following<V1ConfigMap> following =
+            new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns, WatchTimeout = TimeSpan.FromSeconds(1) });
+        await following.Informer.Synced;
+
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "one");
+
+        await Eventually.TrueAsync(() => following.Changes.Contains("+one"), "a list finds it");
+    }
+
+    [Fact]
     public async Task A_half_open_connection_is_replaced()
     {
         string ns = await kube.NewNamespaceAsync();
