@@ -51,6 +51,12 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
 
     public string Location => Path;
 
+    /// <summary>
+    /// A damaged record reads as null and may be created again, so that the control plane rebuilds it. A record that a newer version may
+    /// have written still throws.
+    /// </summary>
+    public bool DamagedCountsAsLost { get; init; }
+
     /// <summary>A UID names files, sockets and exports: 1-63 of [a-z0-9-].</summary>
     public static void ValidateUid(string uid)
     {
@@ -81,7 +87,14 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             return null;
         }
 
-        return Parse(content);
+        try
+        {
+            return Parse(content);
+        }
+        catch (InvalidDataException) when (DamagedCountsAsLost && !IsSealed(content) && !HasNewerFormat(content))
+        {
+            return null;
+        }
     }
 
     public RecordChange TryCreate(VolumeRecord first)
@@ -202,34 +215,30 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
 
     private static void RequireSeal(ReadOnlySpan<byte> file, string path)
     {
-        int bodyLength = file.Length - HashName.Length - HashCharacters - End.Length;
-        if (bodyLength < 0 || !file[bodyLength..].StartsWith(HashName) || !file.EndsWith(End))
-        {
-            RequireUnsealed(file, path);
-            return;
-        }
-
-        ReadOnlySpan<byte> body = file[..bodyLength];
-        if (!file.Slice(bodyLength + HashName.Length, HashCharacters).SequenceEqual(Hash(body)))
-        {
-            throw new InvalidDataException($"{path}: its checksum is wrong. The file is torn or was edited");
-        }
-
-        int at = body.LastIndexOf(FormatName);
-        if (at < 0 || !Utf8Parser.TryParse(body[(at + FormatName.Length)..], out int format, out _) || format > CurrentFormat)
+        if (HasNewerFormat(file))
         {
             throw new InvalidDataException($"{path}: the file has a newer format than {CurrentFormat}");
         }
-    }
 
-    /// <summary>Format 1 has no seal. A file with only a part of a seal is damaged.</summary>
-    private static void RequireUnsealed(ReadOnlySpan<byte> file, string path)
-    {
-        if (file.IndexOf("sha256"u8) >= 0 || file.IndexOf("\"format\""u8) >= 0)
+        // Format 1 has no seal. A file with only a part of a seal is damaged.
+        if (!IsSealed(file) && (file.IndexOf("sha256"u8) >= 0 || file.IndexOf("\"format\""u8) >= 0))
         {
-            throw new InvalidDataException($"{path}: its checksum is incomplete. The file is torn");
+            throw new InvalidDataException($"{path}: its checksum is wrong. The file is torn or was edited");
         }
     }
+
+    private static bool IsSealed(ReadOnlySpan<byte> file)
+    {
+        int bodyLength = file.Length - HashName.Length - HashCharacters - End.Length;
+        return bodyLength >= 0 && file[bodyLength..].StartsWith(HashName) && file.EndsWith(End)
+            && file.Slice(bodyLength + HashName.Length, HashCharacters).SequenceEqual(Hash(file[..bodyLength]));
+    }
+
+    /// <summary>A newer format may have another seal, or another way to name its format.</summary>
+    private static bool HasNewerFormat(ReadOnlySpan<byte> file) =>
+        file.LastIndexOf(FormatName) is >= 0 and var at && Utf8Parser.TryParse(file[(at + FormatName.Length)..], out int format, out _)
+            ? format > CurrentFormat
+            : IsSealed(file);
 
     private static byte[] Hash(ReadOnlySpan<byte> body) => Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(body)));
 }

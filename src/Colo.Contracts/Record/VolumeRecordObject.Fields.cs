@@ -41,7 +41,7 @@ public sealed partial class VolumeRecordObject
         }
     }
 
-    private static VolumeRecord? FromFields(string uid, JsonElement volume, string location)
+    private VolumeRecord? FromFields(JsonElement volume)
     {
         if (Member(volume, "status") is not { ValueKind: JsonValueKind.Object } status
             || Member(status, Revision) is not { } revision)
@@ -64,9 +64,14 @@ public sealed partial class VolumeRecordObject
                 Member(status, Initialized)?.GetBoolean() ?? false,
                 ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()));
         }
+        catch (ArgumentException) when (DamagedCountsAsLost)
+        {
+            // The values are impossible. An unknown state or type throws another exception, because it may be from a newer version.
+            return null;
+        }
         catch (Exception e) when (e is ArgumentException or InvalidOperationException or FormatException)
         {
-            throw new InvalidDataException($"{location}: its status holds an invalid record: {e.Message}", e);
+            throw new InvalidDataException($"{Location}: its status holds an invalid record: {e.Message}", e);
         }
     }
 
@@ -137,5 +142,5 @@ public sealed partial class VolumeRecordObject
     private static SecondaryState ParseState(string? text) =>
         text is null ? Contracts.SecondaryState.None
         : Enum.TryParse(text, out SecondaryState state) && Enum.IsDefined(state) && !int.TryParse(text, out _) ? state
-        : throw new ArgumentException($"{SecondaryState} '{text}'");
+        : throw new FormatException($"{SecondaryState} '{text}'");
 }

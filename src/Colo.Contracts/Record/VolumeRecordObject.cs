@@ -42,6 +42,9 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
     /// <summary>Timeout of one request. It is short, because the caller may be holding a guest's writes and will retry.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
+    /// <inheritdoc cref="VolumeRecordFile.DamagedCountsAsLost"/>
+    public bool DamagedCountsAsLost { get; init; }
+
     private sealed record Found(VolumeRecord? Record, string ResourceVersion);
 
     public async Task<VolumeRecord?> ReadAsync(CancellationToken token) => (await FindAsync(token))?.Record;
@@ -194,7 +197,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         return Text("uid") is not { } found || Text("resourceVersion") is not { } resourceVersion
                 ? throw new InvalidDataException($"{Location}: an object without uid or resourceVersion")
             : found != uid ? throw new InvalidDataException($"{Location} is another volume now: uid {found}, not {uid}")
-            : new(FromFields(uid, volume, Location), resourceVersion);
+            : new(FromFields(volume), resourceVersion);
     }
 
     private static VolumeRecord Checked(VolumeRecord record, long revision) => (record with { Revision = revision }).Validated();

@@ -34,7 +34,8 @@ internal sealed class VolumeSessions(
             log.VolumeRecreated(volume.Key.ToString(), volume.Uid, known.Uid);
         }
 
-        ReconcileRecordStore record = new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, volume.Uid));
+        ReconcileRecordStore record =
+            new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, volume.Uid) { DamagedCountsAsLost = true });
         VolumeSession session = new(volume.Uid, new VolumeReconciler(volume.Uid, agents, record, reconcilerOptions, time),
             record) { PublishedAt = time.GetTimestamp() };
         sessions[volume.Key] = session;

@@ -12,7 +12,7 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
     protected override IReadOnlyList<string> Letters => ["a", "b", "x", "y"];
 
     [Fact]
-    public async Task A_status_that_is_removed_while_the_guest_writes_costs_neither_a_copy_nor_a_write()
+    public async Task A_status_that_is_removed_or_made_invalid_while_the_guest_writes_costs_neither_a_copy_nor_a_write()
     {
         StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
@@ -26,6 +26,11 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
             "patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--subresource=status", "--type=merge", "-p", """{"status":null}""");
         await guest.WaitForWritesAsync(100, "the guest goes on");
         await Cluster.StatusIsAsync("v", "recordId", id.ShouldNotBeNull());
+        await Cluster.PhaseAsync("v", "Protected");
+        await Cluster.Admin.OutputAsync(
+            "patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--subresource=status", "--type=merge", "-p",
+            $$$"""{"status":{"currentPrimary":"{{{secondary}}}"}}""");
+        await Cluster.StatusIsAsync("v", "currentPrimary", primary);
         await Cluster.PhaseAsync("v", "Protected");
         await guest.WaitForWritesAsync(100, "the guest still goes on");
 
