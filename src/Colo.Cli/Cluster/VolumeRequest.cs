@@ -13,7 +13,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
     private const string AcceptDataLossKey = ReplicatedVolume.Group + "/accept-data-loss";
     private const string RecoveryPointKey = ReplicatedVolume.Group + "/recovery-point";
 
-    /// <summary>A request expires if the operator first sees it a minute or more after this time.</summary>
+    /// <summary>A request expires if it has not started a minute after this time.</summary>
     private const string RequestedAt = ".requested-at";
 
     public string Key => $"{ReplicatedVolume.Group}/{Verb}";

@@ -107,6 +107,7 @@ internal static class ColoctlCommand
             RequestCommands.Checkpoint(),
             RequestCommands.SwitchOver(),
             RequestCommands.FailOver(),
+            RequestCommands.Resync(),
             RequestCommands.Verify(),
             RequestCommands.Wait(),
             AgentCommands.List(),

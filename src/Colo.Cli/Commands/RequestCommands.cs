@@ -66,6 +66,18 @@ internal static class RequestCommands
         return command;
     }
 
+    public static Command Resync()
+    {
+        Argument<string?> volume = CommonOptions.Volume();
+        Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the start", 60);
+        Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { volume, node, timeout };
+        command.SetAction((parsed, token) => AskAsync(
+            parsed.Layout(), new ControlRequest("resync", parsed.GetValue(volume)) { To = parsed.GetValue(node) },
+            parsed.GetValue(timeout), token));
+        return command;
+    }
+
     public static Command Verify()
     {
         Argument<string?> volume = CommonOptions.Volume();

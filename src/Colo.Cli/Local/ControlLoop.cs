@@ -105,6 +105,7 @@ public sealed class ControlLoop : IDisposable
                     intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }, token),
             "switchover" => await loop.AskAsync(RequestVerb.Switchover,
                 (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
+            "resync" => await loop.AskAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }, token),
             "verify" => await loop.AskAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
             _ => new RequestOutcome(false, $"unknown request '{request.Verb}'"),
         };

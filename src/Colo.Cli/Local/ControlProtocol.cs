@@ -6,11 +6,11 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
-/// <param name="Verb">status, checkpoint, failover, switchover or verify.</param>
+/// <param name="Verb">status, checkpoint, failover, switchover, resync or verify.</param>
 /// <param name="Volume">Its name; null: all (status) or the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
-    /// <summary>The target node of a switchover. Null: the current secondary.</summary>
+    /// <summary>The target node of a switchover (null: the current secondary) or of a resync.</summary>
     public string? To { get; init; }
 
     public string? Id { get; init; }

@@ -17,6 +17,7 @@ public sealed class VolumeLoop
     private readonly Lock requestLock = new();
     private readonly TimeProvider time;
     private LocalVolume volume;
+    private VolumeRecord? lastRecord;
     private Pending? pending;
 
     public VolumeLoop(
@@ -25,18 +26,11 @@ public sealed class VolumeLoop
         this.layout = layout;
         this.saveIntent = saveIntent;
         this.time = time;
-
-        // Drop expired requests that a killed loop left behind.
-        this.volume = volume with { Intent = volume.Intent.WithoutExpired(time.GetUtcNow()) };
+        this.volume = volume;
         ReconcilerOptions options = new() { Arbiter = ArbiterLocation.InDirectory(layout.Records) };
-        reconciler = new VolumeReconciler(volume.Uid, agents, new VolumeRecordFile(layout.Records, volume.Uid), options, time);
+        VolumeRecordFile records = new(layout.Records, volume.Uid) { DamagedCountsAsLost = true };
+        reconciler = new VolumeReconciler(volume.Uid, agents, records, options, time);
         Events = new VolumeEvents(volume.Name, time, log);
-        if (this.volume.Intent != volume.Intent)
-        {
-            saveIntent(this.volume.Intent);
-            Events.Add("RequestExpired", $"a request of {volume.Intent.RequestedAt:O} expired before it could start");
-        }
-
         Latest = Describe(new ReplicatedVolumeStatus { Phase = VolumePhase.Pending, Message = "not reconciled yet" });
     }
 
@@ -60,20 +54,24 @@ public sealed class VolumeLoop
         }
     }
 
-    /// <summary>Sets the intent of one request and waits for its outcome. One request at a time.</summary>
+    /// <summary>Sets the intent of one request and waits for its outcome. Only a forced failover replaces a pending request.</summary>
     public async Task<RequestOutcome> AskAsync(
         RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change, CancellationToken token)
     {
         TaskCompletionSource<RequestOutcome> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (requestLock)
         {
-            if (pending is not null)
+            // The new time must not renew a request that a killed loop left behind.
+            VolumeIntent next = change(volume.Intent.OnlyStarted(lastRecord), Latest.Status!) with { RequestedAt = time.GetUtcNow() };
+            bool isForced = verb == RequestVerb.Failover && next.Failover is { AcceptDataLoss: true };
+            if (pending is not null && !isForced)
             {
                 return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
 
+            pending?.Answer.TrySetResult(new RequestOutcome(false, "a forced failover replaced this request"));
             pending = new Pending(verb, answer);
-            SetIntent(change(volume.Intent, Latest.Status!) with { RequestedAt = time.GetUtcNow() });
+            SetIntent(isForced ? next with { SwitchOverTo = null } : next);
         }
 
         wake.Release();
@@ -81,10 +79,11 @@ public sealed class VolumeLoop
     }
 
     /// <summary>The same steps as in the operator's VolumeWorker. A local volume has no finalizers.</summary>
-    private async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
+    internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
         ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name) };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
+        request = request with { Intent = DropExpired(request.Intent, seen.Record) };
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);
 
         Publish(decision.Status, decision.Seen, [decision.StateEvent]);
@@ -95,6 +94,26 @@ public sealed class VolumeLoop
         Publish(outcome.Status, outcome.Seen, outcome.Events);
         Settle(request.Intent, outcome.Settled);
         return outcome;
+    }
+
+    /// <param name="read">The intent that the reconcile read before it observed the volume. A newer one stays pending.</param>
+    private VolumeIntent DropExpired(VolumeIntent read, VolumeRecord? record)
+    {
+        lock (requestLock)
+        {
+            lastRecord = record;
+            VolumeIntent rest = read.WithoutExpired(time.GetUtcNow(), record);
+            if (rest != read && volume.Intent == read)
+            {
+                string message = $"a request of {read.RequestedAt:u} expired before it could start";
+                SetIntent(rest);
+                Events.Add("RequestExpired", message);
+                pending?.Answer.TrySetResult(new RequestOutcome(false, $"{message}: {Latest.Status!.Message}"));
+                pending = null;
+            }
+
+            return rest;
+        }
     }
 
     private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<ReconcileEvent> events)
@@ -123,6 +142,7 @@ public sealed class VolumeLoop
                 RequestVerb.Failover => reconciled.Failover is not null && volume.Intent.Failover == reconciled.Failover,
                 RequestVerb.Checkpoint => reconciled.Checkpoint && volume.Intent.Checkpoint,
                 RequestVerb.Verify => reconciled.Verify is not null && volume.Intent.Verify == reconciled.Verify,
+                RequestVerb.Resync => reconciled.Resync is not null && volume.Intent.Resync == reconciled.Resync,
                 _ => false,
             }))
             {
@@ -131,6 +151,7 @@ public sealed class VolumeLoop
                     RequestVerb.Switchover => volume.Intent with { SwitchOverTo = null },
                     RequestVerb.Failover => volume.Intent with { Failover = null },
                     RequestVerb.Verify => volume.Intent with { Verify = null },
+                    RequestVerb.Resync => volume.Intent with { Resync = null },
                     _ => volume.Intent with { Checkpoint = false },
                 });
                 if (pending?.Verb == request.Verb)

@@ -41,9 +41,19 @@ internal static class RequestResults
 
     private static SettledRequest? Failover(VolumePlan plan, VolumeInput input)
     {
+        if (plan is { State: VolumeState.RecordLost, Actions.Count: 0 } && input.Intent.Failover is { AcceptDataLoss: false })
+        {
+            return new(RequestVerb.Failover, false, $"only a forced failover is possible: {plan.Message}");
+        }
+
         if (input.Intent.Failover is not { } request || input.Record is not { } record)
         {
             return null;
+        }
+
+        if (request.OfTerm > record.Term && plan.State != VolumeState.RecordLost)
+        {
+            return new(RequestVerb.Failover, false, $"the current term is {record.Term}, not {request.OfTerm}");
         }
 
         if (plan.Failover is { Verdict: FailoverVerdict.Refused or FailoverVerdict.Wait } refused)

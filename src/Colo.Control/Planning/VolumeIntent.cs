@@ -28,9 +28,18 @@ public sealed record VolumeIntent
     /// <summary>When the latest request was made. Null: there is none, or an older version wrote it.</summary>
     public DateTimeOffset? RequestedAt { get; init; }
 
-    /// <summary>Drops requests that are too old to start.</summary>
-    public VolumeIntent WithoutExpired(DateTimeOffset now) =>
-        now - RequestedAt > RequestLifetime ? new VolumeIntent { Delete = Delete } : this;
+    /// <summary>Drops requests that are too old to start. Call this in every reconcile.</summary>
+    public VolumeIntent WithoutExpired(DateTimeOffset now, VolumeRecord? record = null) =>
+        now - RequestedAt > RequestLifetime ? OnlyStarted(record) : this;
+
+    /// <summary>Keeps only a change of primary that the record already shows. Any other request can still be dropped safely.</summary>
+    public VolumeIntent OnlyStarted(VolumeRecord? record) => new()
+    {
+        SwitchOverTo = record?.Primary == SwitchOverTo ? SwitchOverTo : null,
+        Failover = record?.Term > Failover?.OfTerm ? Failover : null,
+        Delete = Delete,
+        RequestedAt = RequestedAt,
+    };
 }
 
 /// <param name="OfTerm">

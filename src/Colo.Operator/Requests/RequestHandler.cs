@@ -25,7 +25,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
 
-    public VolumeRequests Read(VolumeSession session)
+    public VolumeRequests Read(VolumeSession session, VolumeRecord? record)
     {
         foreach (string name in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value).Select(one => one.Key)
             .ToArray())
@@ -33,7 +33,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             session.Unwritten.Remove(name); // the request was withdrawn or replaced
         }
 
-        return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.TakenRequests)
+        return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.Pending, record)
             .Without(session.Unwritten.Keys);
     }
 
@@ -57,7 +57,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
                 continue;
             }
 
-            if (one.Done || HasWaited(session, name, value))
+            if (one.Done || HasWaited(session.Pending[name]))
             {
                 answers.Add(new(name, one.Done ? RequestOutcome.Fulfilled : RequestOutcome.Refused, one.Message));
             }
@@ -70,7 +70,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
     public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<RequestAnswer> answers) =>
         answers is [.., var latest] ? status with { LastRequest = ToStatus(latest) } : status;
 
-    /// <summary>Keeps answers whose status write failed. Conflicts are common for a resync, whose first step changes the record.</summary>
+    /// <summary>Keeps answers until their annotations are removed, so that no request runs again after a failed write.</summary>
     public static void KeepUnwritten(VolumeSession session, IReadOnlyList<RequestAnswer> answers)
     {
         foreach (RequestAnswer answer in answers)
@@ -88,9 +88,11 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             log.RequestSettled(session.Volume.Key.ToString(), request.Name, request.Outcome.ToString(), request.Message);
             events.Send(session.Volume, new(
                 done ? EventReason.RequestFulfilled : EventReason.RequestRefused, $"{request.Name}: {request.Message}", IsWarning: !done));
-            session.Waiting = null;
-            session.Unwritten.Remove(request.Name);
-            await RemoveAsync(session, request, token);
+            if (await TryRemoveAsync(session, request, token))
+            {
+                session.Unwritten.Remove(request.Name);
+                session.Pending.Remove(request.Name);
+            }
         }
     }
 
@@ -99,19 +101,10 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             ? value
             : null;
 
-    private bool HasWaited(VolumeSession session, string name, string value)
-    {
-        if (session.Waiting is not { } waiting || (waiting.Name, waiting.Value) != (name, value))
-        {
-            session.Waiting = (name, value, time.GetTimestamp());
-            return false;
-        }
-
-        return time.GetElapsedTime(waiting.Since) >= RefusalDelay;
-    }
+    private bool HasWaited(PendingRequest request) => time.GetElapsedTime(request.BlockedSince ??= time.GetTimestamp()) >= RefusalDelay;
 
     /// <summary>Removes the annotation, unless it holds a newer request.</summary>
-    private async Task RemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
+    private async Task<bool> TryRemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
     {
         JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
         Resource<ReplicatedVolume>? latest = session.Volume;
@@ -125,7 +118,7 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             try
             {
                 session.Wrote(await volumes.MergePatchAsync(latest.Key, patch, null, token));
-                return;
+                return true;
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
             {
@@ -133,16 +126,12 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
             }
             catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
             {
-                return;
+                return true;
             }
         }
 
         session.Wrote(latest);
-        if (latest is not null && ValueOf(latest, request.Name) == request.Value)
-        {
-            // Remember the answer, so that the request does not run again. A later reconcile removes the annotation.
-            session.Unwritten[request.Name] = (request.Value, request);
-        }
+        return latest is null || ValueOf(latest, request.Name) != request.Value;
     }
 
     private RequestStatus ToStatus(RequestAnswer request) => new()

@@ -58,6 +58,15 @@ public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string M
     public string Value { get; init; } = "";
 }
 
+/// <summary>The timers of one unanswered request.</summary>
+/// <param name="Text">The values of its annotations. Other values are another request.</param>
+/// <param name="Made">The time in its annotation, or when this process first read it, whichever is earlier.</param>
+public sealed record PendingRequest(string Text, DateTimeOffset Made)
+{
+    /// <summary>Monotonic time when a reconcile first found that it cannot run.</summary>
+    public long? BlockedSince { get; set; }
+}
+
 /// <summary>The user requests in a volume's annotations. Each reconcile parses them again.</summary>
 public sealed record VolumeRequests
 {
@@ -79,35 +88,35 @@ public sealed record VolumeRequests
     /// <summary>Invalid or expired requests. They are refused at once.</summary>
     public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
 
-    /// <param name="taken">Requests that this process read before they expired. These no longer expire.</param>
-    public static VolumeRequests Read(IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, ISet<string> taken)
+    /// <param name="pending">The timers by request name. This method updates them.</param>
+    /// <param name="record">A change of primary that it shows does not expire.</param>
+    public static VolumeRequests Read(
+        IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, IDictionary<string, PendingRequest> pending,
+        VolumeRecord? record = null)
     {
         string? Value(string key) => annotations is not null && annotations.TryGetValue(key, out string? value)
             ? Clean(value)
             : null;
 
-        HashSet<string> present = new(StringComparer.Ordinal);
         List<RequestAnswer> unreadable = [];
         string? Request(string name)
         {
             string key = RequestAnnotation.Of(name)[0];
             if (Value(key) is not { } value)
             {
+                pending.Remove(name);
                 return null;
             }
 
-            string? at = Value(key + RequestAnnotation.RequestedAt);
-            bool isOld = DateTimeOffset.TryParse(at, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset made)
-                && now - made > VolumeIntent.RequestLifetime;
-            if (isOld && !taken.Contains($"{key}={value} {at}"))
+            string text = string.Join(' ', RequestAnnotation.Of(name).Select(Value));
+            if (!pending.TryGetValue(name, out PendingRequest? known) || known.Text != text)
             {
-                unreadable.Add(new(name, RequestOutcome.Refused,
-                    $"expired: it was made at {at}, and it is {now:O} now. A request must start within "
-                    + $"{VolumeIntent.RequestLifetime.TotalSeconds:0} s. Check the client's clock, then repeat the request"));
-                return null;
+                bool hasTime = DateTimeOffset.TryParse(
+                    Value(key + RequestAnnotation.RequestedAt), CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
+                    out DateTimeOffset made);
+                pending[name] = new(text, hasTime && made < now ? made : now);
             }
 
-            present.Add($"{key}={value} {at}");
             return value;
         }
 
@@ -125,10 +134,7 @@ public sealed record VolumeRequests
             Given = annotations ?? new Dictionary<string, string>(),
         };
 
-        // Keep only current requests, so that a user cannot grow the set without limit.
-        taken.Clear();
-        taken.UnionWith(present);
-        return read;
+        return read.RefuseExpired(pending, now, record);
     }
 
     public VolumeRequests Without(ICollection<string> names) => names.Count == 0 ? this : this with
@@ -150,6 +156,20 @@ public sealed record VolumeRequests
         Verify = Verify,
         Delete = isBeingDeleted,
     };
+
+    private VolumeRequests RefuseExpired(IDictionary<string, PendingRequest> pending, DateTimeOffset now, VolumeRecord? record)
+    {
+        VolumeIntent started = ToIntent(isBeingDeleted: false).OnlyStarted(record);
+        bool HasStarted(string name) =>
+            (name, started) is (RequestName.Failover, { Failover: not null }) or (RequestName.Switchover, { SwitchOverTo: not null });
+        RequestAnswer Refusal(string name) => new(name, RequestOutcome.Refused,
+            $"expired: it was made at {pending[name].Made:u}, and it is {now:u} now. A request must start within "
+            + $"{VolumeIntent.RequestLifetime.TotalSeconds:0} s. Check the status and the client's clock, then repeat the request");
+
+        string[] expired = [.. pending.Keys.Where(name => now - pending[name].Made > VolumeIntent.RequestLifetime && !HasStarted(name))];
+        VolumeRequests rest = Without(expired);
+        return rest with { Unreadable = [.. rest.Unreadable, .. expired.Select(Refusal)] };
+    }
 
     private static string Clean(string value)
     {

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Events;
 using Colo.Operator.Metrics;
@@ -8,6 +9,19 @@ namespace Colo.Operator.Volumes;
 
 internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender events, VolumeMetrics metrics, ILogger<EventReporter> log)
 {
+    public void Forget(ObjectKey key) => metrics.Forget(key);
+
+    public void ReportPostponed(VolumeSession session, string busy) => log.Postponed(session.Volume.Key.ToString(), busy);
+
+    public void ReportPlan(VolumeSession session, VolumePlan plan, VolumeObservation seen)
+    {
+        metrics.Observe(session, plan, seen);
+        if (plan.State == VolumeState.TakingOver)
+        {
+            events.Send(session.Volume, new(EventReason.FailingOver, plan.Message, IsWarning: true));
+        }
+    }
+
     public void Report(VolumeSession session, VolumeOutcome outcome)
     {
         string name = session.Volume.Key.ToString();

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -27,9 +28,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>A factor from 1 to 2, so that the status heartbeats of all volumes are not due together.</summary>
     public double HeartbeatJitter { get; } = 1 + Random.Shared.NextDouble();
 
-    public (string Name, string Value, long Since)? Waiting { get; set; }
-
-    public HashSet<string> TakenRequests { get; } = new(StringComparer.Ordinal);
+    /// <summary>Unanswered requests, by name.</summary>
+    public Dictionary<string, PendingRequest> Pending { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Annotation values and unwritten answers, by request name. These requests do not run again.</summary>
     public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
@@ -57,13 +57,18 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public void Begin(Resource<ReplicatedVolume> fromInformer)
     {
-        // The informer may lag behind our write. Its next update shows that write or a later one.
         if (!ReferenceEquals(informed, fromInformer))
         {
+            // The informer may lag several writes behind, and would then show a request again that was answered. A version below the
+            // informer's previous one is no lag: the cluster was restored from a backup.
+            bool lags = VersionOf(informed) < VersionOf(fromInformer) && VersionOf(fromInformer) < VersionOf(newest);
             informed = fromInformer;
-            newest = fromInformer;
+            newest = lags ? newest : fromInformer;
         }
     }
 
     public void Wrote(Resource<ReplicatedVolume>? latest) => newest = latest ?? newest;
+
+    private static ulong? VersionOf(Resource<ReplicatedVolume>? volume) =>
+        ulong.TryParse(volume?.ResourceVersion, CultureInfo.InvariantCulture, out ulong version) ? version : null;
 }

@@ -2,8 +2,6 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
-using Colo.Operator.Events;
-using Colo.Operator.Metrics;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
@@ -21,10 +19,7 @@ internal sealed class VolumeWorker(
     QuiescedCheckpoint quiesce,
     EventReporter reporter,
     UnreachableAgents unreachable,
-    WorkerLimit limit,
-    VolumeEventSender events,
-    VolumeMetrics metrics,
-    ILogger<VolumeWorker> log) : IReconciler
+    WorkerLimit limit) : IReconciler
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
 
@@ -37,7 +32,7 @@ internal sealed class VolumeWorker(
         if (cluster.Volume(key) is not { } informed)
         {
             sessions.Forget(key);
-            metrics.Forget(key);
+            reporter.Forget(key);
             return ReconcileResult.Done;
         }
 
@@ -54,9 +49,10 @@ internal sealed class VolumeWorker(
     private async Task<TimeSpan> ReconcileAsync(VolumeSession session, CancellationToken token)
     {
         // 1. Observe.
-        VolumeRequests requests = requestHandler.Read(session);
+        VolumeRecord? cached = VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status);
+        VolumeRequests requests = requestHandler.Read(session, cached);
         ReconcileRequest request = ToRequest(session.Volume, requests);
-        session.Record.Begin(VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status));
+        session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
 
         // 2. Plan, and reserve the worker and the disk space that the plan needs.
@@ -109,7 +105,7 @@ internal sealed class VolumeWorker(
     {
         if (session.RetryDelay == TimeSpan.Zero)
         {
-            log.Postponed(session.Volume.Key.ToString(), busy);
+            reporter.ReportPostponed(session, busy);
         }
 
         session.RetryDelay = TimeSpan.FromTicks(Math.Clamp(session.RetryDelay.Ticks * 2, FirstRetryDelay.Ticks, LongestRetryDelay.Ticks));
@@ -119,12 +115,11 @@ internal sealed class VolumeWorker(
     /// <returns>False: the volume may have changed since it was observed, so the plan must not run.</returns>
     private async Task<bool> PublishStatusAsync(VolumeSession session, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
     {
-        metrics.Observe(session, plan, decision.Seen);
+        reporter.ReportPlan(session, plan, decision.Seen);
         if (plan.State == VolumeState.TakingOver)
         {
             // The guest is waiting, so change the record first. If the operator crashes after that, its successor completes the failover.
             session.IsSwitchingOver = false;
-            events.Send(session.Volume, new(EventReason.FailingOver, plan.Message, IsWarning: true));
             return true;
         }
 
@@ -145,6 +140,7 @@ internal sealed class VolumeWorker(
         }
 
         IReadOnlyList<RequestAnswer> answers = requestHandler.Answer(session, requests, outcome.Settled);
+        RequestHandler.KeepUnwritten(session, answers);
         if (outcome.Plan is null || answers.Count > 0 || (outcome.Plan.State == VolumeState.TakingOver && !outcome.Worked))
         {
             ReplicatedVolumeStatus status = Complete(session, outcome.Status, outcome.Plan, outcome.Seen);
@@ -152,16 +148,12 @@ internal sealed class VolumeWorker(
             {
                 await requestHandler.CloseAsync(session, answers, token);
             }
-            else
-            {
-                RequestHandler.KeepUnwritten(session, answers);
-            }
 
             return answers.Count > 0 ? Soon : outcome.RequeueAfter;
         }
 
         // A request that cannot run yet is evaluated again before it is refused.
-        return session.Waiting is not null && outcome.RequeueAfter > RequestHandler.RecheckInterval
+        return session.Pending.Values.Any(r => r.BlockedSince is not null) && outcome.RequeueAfter > RequestHandler.RecheckInterval
             ? RequestHandler.RecheckInterval
             : outcome.RequeueAfter;
     }

@@ -285,6 +285,8 @@ public sealed class LocalTests
         different.Output.ShouldContain("64.0 KiB differed and were copied from the primary");
         (await local.LocalAsync("status")).EnsureSuccess().ShouldContain("64.0 KiB differed");
         (await local.LocalAsync("verify")).ExitCode.ShouldBe(0);
+        (await local.LocalAsync("resync", "--node", "node-b")).EnsureSuccess().ShouldContain("full resync");
+        await local.WaitAsync("--for", "Protected");
     }
 
     private static async Task ReplicasShouldBeEqualAsync(LocalInstallation local)

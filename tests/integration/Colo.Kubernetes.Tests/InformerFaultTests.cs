@@ -102,7 +102,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         await using ApiProxy proxy = new(direct) { Interfere = url => IsWatch(url) ? ProxyAnswer.Empty : null };
         using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
         await using Following<V1ConfigMap> following =
-            new(client, ResourceTypes.ConfigMaps, Impatient with { Namespace = ns, WatchTimeout = TimeSpan.FromSeconds(1) });
+            new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns, WatchTimeout = TimeSpan.FromSeconds(1) });
         await following.Informer.Synced;
 
         await CreateAsync(Cluster.ConfigMaps(direct), ns, "one");

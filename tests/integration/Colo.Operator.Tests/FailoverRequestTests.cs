@@ -24,6 +24,6 @@ public sealed class FailoverRequestTests
             annotations.Add(RequestAnnotation.RecoveryPoint, point);
         }
 
-        return VolumeRequests.Read(annotations, DateTimeOffset.UnixEpoch, new HashSet<string>(StringComparer.Ordinal));
+        return VolumeRequests.Read(annotations, DateTimeOffset.UnixEpoch, new Dictionary<string, PendingRequest>(StringComparer.Ordinal));
     }
 }

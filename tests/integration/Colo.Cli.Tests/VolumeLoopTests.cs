@@ -1,0 +1,107 @@
+using Colo.Cli.Local;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Testing;
+using RequestOutcome = Colo.Cli.Local.RequestOutcome;
+
+namespace Colo.Cli.Tests;
+
+/// <summary>Single reconciles of a volume whose agents are unreachable.</summary>
+public sealed class VolumeLoopTests : IDisposable
+{
+    private readonly TempDirectory directory = new();
+    private readonly Clock time = new();
+    private readonly VolumeRecordFile records;
+    private readonly VolumeLoop loop;
+    private VolumeIntent saved = VolumeIntent.None;
+
+    public VolumeLoopTests()
+    {
+        LocalLayout layout = new(directory.File("colo"));
+        records = new(layout.Records, "v");
+        ReplicatedVolume manifest = new()
+        {
+            Metadata = new ObjectMetadata { Name = "disk" },
+            Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
+        };
+        PolledAgents agents = new(new Dictionary<string, AgentConnection>(), time);
+        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, intent => saved = intent, time, TextWriter.Null);
+    }
+
+    public void Dispose() => directory.Dispose();
+
+    [Fact]
+    public async Task Without_a_record_a_plain_failover_is_refused_and_a_forced_one_expires()
+    {
+        await StartAsync(SecondaryState.InSync);
+        records.Delete();
+
+        Task<RequestOutcome> plain = FailOverAsync(new(1));
+        await ReconcileAsync();
+        saved.Failover.ShouldBeNull();
+        (await plain).Message.ShouldContain("only a forced failover");
+
+        Task<RequestOutcome> forced = FailOverAsync(new(1, null, "v", AcceptDataLoss: true));
+        await ReconcileAsync();
+        saved.Failover.ShouldNotBeNull();
+        time.Now += VolumeIntent.RequestLifetime * 2;
+        await ReconcileAsync();
+        saved.Failover.ShouldBeNull();
+        (await forced).Message.ShouldContain("expired");
+    }
+
+    [Fact]
+    public async Task A_forced_failover_replaces_a_pending_request_and_is_refused_if_it_names_a_future_term()
+    {
+        await StartAsync(SecondaryState.InSync);
+        Task<RequestOutcome> resync = loop.AskAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
+
+        Task<RequestOutcome> forced = FailOverAsync(new(2, null, "v", AcceptDataLoss: true));
+        await ReconcileAsync();
+
+        saved.ShouldBe(new VolumeIntent { RequestedAt = time.Now });
+        (await resync).Message.ShouldContain("replaced");
+        (await forced).Message.ShouldContain("the current term is 1");
+    }
+
+    [Theory]
+    [InlineData("\"term\": 1", "\"term\": 7", true)]
+    [InlineData("}", "", true)]
+    [InlineData("\"format\": 2", "\"format\": 3", false)]
+    public async Task A_damaged_record_is_rebuilt_but_a_newer_format_is_kept(string before, string after, bool isRebuilt)
+    {
+        VolumeRecord first = await StartAsync(SecondaryState.Stale);
+        string changed = (await File.ReadAllTextAsync(records.Path)).Replace(before, after, StringComparison.Ordinal);
+        await File.WriteAllTextAsync(records.Path, changed);
+
+        await ReconcileAsync();
+
+        if (isRebuilt)
+        {
+            records.Read().ShouldBe(first with { Revision = 2 });
+        }
+        else
+        {
+            (await File.ReadAllTextAsync(records.Path)).ShouldBe(changed);
+        }
+    }
+
+    private async Task<VolumeRecord> StartAsync(SecondaryState state)
+    {
+        VolumeRecord first = records.TryCreate(new("v", 1, "a", "b", state, recordId: "r", initialized: true)).Current!;
+        await ReconcileAsync();
+        return first;
+    }
+
+    private Task<VolumeOutcome> ReconcileAsync() => loop.ReconcileAsync(CancellationToken.None);
+
+    private Task<RequestOutcome> FailOverAsync(FailoverRequest request) =>
+        loop.AskAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
+
+    private sealed class Clock : TimeProvider
+    {
+        public DateTimeOffset Now { get; set; } = DateTimeOffset.UnixEpoch;
+
+        public override DateTimeOffset GetUtcNow() => Now;
+    }
+}
