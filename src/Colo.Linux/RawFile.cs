@@ -80,7 +80,7 @@ public sealed class RawFile : ILocalDisk
         {
             if (facts.ReadPath == ReadPath.InMemory)
             {
-                return new(descriptor.Read(offsetBytes, destination.Span));
+                return new(NoteIfTruncated(descriptor.Read(offsetBytes, destination.Span)));
             }
 
             cached = descriptor.ReadCached(offsetBytes, destination.Span);
@@ -115,7 +115,7 @@ public sealed class RawFile : ILocalDisk
 
         try
         {
-            return new(descriptor.Write(offsetBytes, source.Span));
+            return new(HidesTruncation(offsetBytes + source.Length) ? BlockStatus.IoError : descriptor.Write(offsetBytes, source.Span));
         }
         finally
         {
@@ -249,7 +249,9 @@ public sealed class RawFile : ILocalDisk
 
         request.Complete(request.Kind switch
         {
-            IoKind.Read => Read(request, bounce),
+            IoKind.Write or IoKind.WriteZeroes when HidesTruncation(request.Range.End) => BlockStatus.IoError,
+            IoKind.Extents when FailIfTruncated() => BlockStatus.IoError,
+            IoKind.Read => NoteIfTruncated(Read(request, bounce)),
             IoKind.Write => Write(request, bounce),
             IoKind.WriteZeroes => Synced(request, Zero(request, bounce)),
             IoKind.Discard => Synced(request, space.Discard(request.Range)),
@@ -384,8 +386,17 @@ public sealed class RawFile : ILocalDisk
         facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce) : descriptor.Write(offsetBytes, source);
 
     /// <summary>A deleted or truncated file has lost data, although Linux syncs it without an error.</summary>
-    private BlockStatus SyncData() =>
-        descriptor.IsDeletedOrShorterThan(facts.IsBlockDevice ? 0 : LengthBytes) ? BlockStatus.IoError : descriptor.SyncData();
+    private BlockStatus SyncData() => IsDeletedOrTruncated ? BlockStatus.IoError : descriptor.SyncData();
+
+    private bool IsDeletedOrTruncated => descriptor.IsDeletedOrShorterThan(facts.IsBlockDevice ? 0 : LengthBytes);
+
+    /// <summary>The sync fails at once, and so sets <see cref="FlushFailure"/>.</summary>
+    private bool FailIfTruncated() => IsDeletedOrTruncated && durability.Sync() != BlockStatus.Ok;
+
+    /// <summary>A write of the last byte would restore the length. The lost part would then read as zeroes, without an error.</summary>
+    private bool HidesTruncation(long endBytes) => endBytes == LengthBytes && FailIfTruncated();
+
+    private BlockStatus NoteIfTruncated(BlockStatus read) => read != BlockStatus.Ok && FailIfTruncated() ? BlockStatus.IoError : read;
 
     private BlockStatus Synced(IoRequest request, BlockStatus status) =>
         status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;

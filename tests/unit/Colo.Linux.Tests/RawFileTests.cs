@@ -291,6 +291,27 @@ public sealed class RawFileTests
         (await file.ReadAsync(0, new byte[8192])).ShouldBe(BlockStatus.IoError);
     }
 
+    [Theory]
+    [InlineData("read")]
+    [InlineData("write")]
+    [InlineData("extents")]
+    public async Task A_truncated_file_never_passes_for_one_that_ends_in_zeroes(string request)
+    {
+        using TempDirectory directory = new();
+        await using RawFile file = Create(directory, "cached");
+        (await Tool.RunAsync("truncate", "-s", "4096", file.Path)).EnsureSuccess();
+
+        BlockStatus status = await (request switch
+        {
+            "read" => file.ReadAsync(Length - 4096, new byte[4096]),
+            "write" => file.WriteAsync(Length - 4096, new byte[4096]),
+            _ => file.GetExtentsAsync(new(0, Length), []),
+        });
+
+        (status, file.FlushFailure).ShouldBe((BlockStatus.IoError, BlockStatus.IoError));
+        new FileInfo(file.Path).Length.ShouldBe(4096);
+    }
+
     private static RawFile Create(TempDirectory directory, string kind) =>
         RawFile.Create(directory.File("disk"), Length, options: new RawFileOptions { DirectIo = kind == "direct" });
 }
