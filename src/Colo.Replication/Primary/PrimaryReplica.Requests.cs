@@ -18,7 +18,7 @@ public sealed partial class PrimaryReplica
         }
 
         if (serve.State is not (ServeState.Replicating or ServeState.Degraded)
-            || outOfSync.LocalFailed is not null
+            || outOfSync.LocalFailed is { CountSet: > 0 }
             || outOfSync.InDoubt is not null
             || OnlySecondaryIsComplete)
         {
@@ -247,7 +247,7 @@ public sealed partial class PrimaryReplica
                     continue;
             }
 
-            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is null && !OnlySecondaryIsComplete)
+            if (outOfSync.InDoubt is null && outOfSync.LocalFailed is not { CountSet: > 0 } && !OnlySecondaryIsComplete)
             {
                 return await local.GetExtentsAsync(range, extents, maxExtents);
             }

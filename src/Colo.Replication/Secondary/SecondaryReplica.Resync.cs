@@ -52,6 +52,8 @@ public sealed partial class SecondaryReplica
 
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
+            // This attach makes the range of a failed write equal again.
+            ForgetForwardFailure();
             if (isResyncTarget && (announcement.IsEqual || ranOutOfSpace))
             {
                 // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the

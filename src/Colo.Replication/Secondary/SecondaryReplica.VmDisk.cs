@@ -38,8 +38,15 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    private sealed class VmDevice(SecondaryReplica replica) : IBlockDevice
+    private sealed class VmDevice(SecondaryReplica replica) : IMultiClientDevice, IClientDevice
     {
+        private volatile bool hasEnded;
+
+        public IClientDevice OpenClient() => new VmDevice(replica);
+
+        /// <summary>A dead VM's write that waits for space must not enter the next epoch.</summary>
+        public void End() => hasEnded = true;
+
         public long LengthBytes => replica.disk.LengthBytes;
 
         public DeviceCapabilities Capabilities { get; } = replica.disk.Capabilities with { CanDiscard = false, FlushCoversAll = true };
@@ -54,6 +61,8 @@ public sealed partial class SecondaryReplica
 
             await replica.gate.EnterAsync();
             status = HoldsCheckpoint ? await replica.view.ReadAsync(replica.buffers!, offsetBytes, destination) : BlockStatus.Shutdown;
+            // A full buffer drops the checkpoint without waiting for reads.
+            status = HoldsCheckpoint ? status : BlockStatus.Shutdown;
             replica.gate.Exit();
 
             // After a failed flush the disk may return older content.
@@ -119,7 +128,7 @@ public sealed partial class SecondaryReplica
             {
                 await replica.gate.EnterAsync();
                 CheckpointBuffers? buffers = replica.buffers;
-                if (!HoldsCheckpoint || buffers is null)
+                if (!HoldsCheckpoint || buffers is null || hasEnded)
                 {
                     replica.gate.Exit();
                     return BlockStatus.Shutdown;

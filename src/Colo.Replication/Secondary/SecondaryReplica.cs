@@ -121,7 +121,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
             await rotation.RequireEmptiableAsync(fresh);
             LatchedError? before = errors.First;
             await SwapAsync(
-                fresh, !filling ? PhaseInSync : IsConsistent ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
+                fresh, !filling && !IsPartlyResynced ? PhaseInSync : IsConsistent ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
             ExpectAnnouncement();
             errors.ClearIf(before);
             Enter(next);

@@ -1,0 +1,39 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Replication.Tests.Kit;
+
+namespace Colo.Replication.Tests;
+
+public sealed class InterruptedSecondaryTests
+{
+    [Fact]
+    public async Task A_half_resynced_disk_that_lost_its_buffers_is_never_promoted()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Gate = (_, _) => Task.Delay(Timeout.InfiniteTimeSpan));
+        pair.LoseLink();
+        await pair.KillAsync(pair.B, withMachine: true);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+
+        SecondaryReplica started = await pair.OpenSecondaryAsync(pair.B, filling: false);
+
+        started.PromotionRefusal(RecoveryPoint.LatestWrite).ShouldNotBeNull();
+        started.PromotionRefusal(RecoveryPoint.LastCheckpoint).ShouldNotBeNull();
+    }
+
+    [Fact]
+    public async Task A_failed_write_does_not_fail_the_next_resync_of_a_secondary_that_was_not_reset()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.B.Disk.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        pair.B.Disk.Fault = null;
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.ShouldBeEqual();
+    }
+}
