@@ -4,7 +4,7 @@ namespace Colo.Control;
 
 /// <summary>How long a volume has made no progress although its agents answer. Measured by the observer's clock.</summary>
 /// <param name="RecordLost">The record is missing or outdated.</param>
-/// <param name="PrimaryHeld">The primary holds I/O, and the record is readable, unchanged and says InSync.</param>
+/// <param name="PrimaryHeld">The primary holds I/O or is not promoted yet, while the record is readable, unchanged and InSync.</param>
 /// <param name="SecondaryUnfilled">The primary serves, and no resync of the secondary lasts.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled);
 
@@ -14,6 +14,7 @@ internal sealed class StallTimers(TimeProvider time)
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
     private (object? Subject, long Since) lost, held, attached, unfilled;
+    private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
     public Stalls Update(VolumeRecord? record, bool isLost, IReadOnlyList<ObservedReplica> replicas)
@@ -22,11 +23,12 @@ internal sealed class StallTimers(TimeProvider time)
         ObservedReplica? secondary = replicas.FirstOrDefault(r => r.Node == record?.Secondary);
         bool isInSync = record is { SecondaryState: SecondaryState.InSync };
         bool isSteady = Measure(ref attached, primary is { Connected: true }, primary?.PeerNode) >= SteadyResync;
-        bool isUnfilled = !isInSync && !isSteady && primary is { Serves: true } && secondary is { Answers: true };
+        hasTriedToFill &= !isInSync && !isSteady && secondary is { Answers: true }
+            && primary is { Serves: true, State: not (ReplicaState.FailingOver or ReplicaState.FailoverFailed) };
         return new(
             Measure(ref lost, isLost, subject: this),
-            Measure(ref held, isInSync && primary is { Suspended: true }, record),
-            Measure(ref unfilled, isUnfilled, secondary?.Node));
+            Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary }, record),
+            Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)));
     }
 
     /// <summary>How long the condition has held for the same subject.</summary>
@@ -41,6 +43,7 @@ internal sealed class StallTimers(TimeProvider time)
         return TimeSpan.Zero;
     }
 
-    /// <summary>A new copy gets the full time.</summary>
-    public void CopyDeleted() => unfilled = default;
+    /// <summary>The time counts from the first attempt. A new copy gets the full time.</summary>
+    public void Executed(VolumeState state) =>
+        hasTriedToFill = state is VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached;
 }

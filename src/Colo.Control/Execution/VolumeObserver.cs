@@ -20,7 +20,6 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     private readonly Dictionary<string, long> missingSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> implausibleSince = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> reportedRevisions = new(StringComparer.Ordinal);
-    private readonly StallTimers timers = new(time);
     private (long Sequence, long Term, long At) checkpoint = (-1, -1, time.GetTimestamp());
 
     /// <summary>The highest revision that was read, written or reported. For a confirmed record, only its own nodes count.</summary>
@@ -36,14 +35,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <summary>The newest record that was read or written here.</summary>
     public VolumeRecord? NewestRecord { get; private set; }
 
+    internal StallTimers Timers { get; } = new(time);
+
     public Stalls Stalls { get; private set; }
 
     public void Remember(VolumeRecord found) => NewestRecord = RecordRecovery.Overrules(NewestRecord, found) ? NewestRecord : found;
 
     /// <summary>A primary that a switchover released is not missing. If the switchover is abandoned, it gets time to reopen.</summary>
     public void SwitchoverRuns() => missingSince.Clear();
-
-    public void CopyDeleted() => timers.CopyDeleted();
 
     /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();
@@ -90,8 +89,9 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         IsRecordConfirmed |= current is not null && current == NewestRecord
             && replicas.Any(r => r.Node == current.Primary && r.IsPrimaryOf(current.Term) && r.Serves)
             && !replicas.Any(r => current.Names(r.Node) && ReportTrust.Contradicts(r, current));
-        bool isInDoubt = IsInDoubt(current, observed) || current != NewestRecord;
-        Stalls = timers.Update(isInDoubt ? null : current, isLost: isInDoubt && fault is null, replicas);
+        bool isInDoubt = IsInDoubt(current, observed.Where(a => !IsRecordConfirmed || NewestRecord!.Names(a.Node)))
+            || current != NewestRecord;
+        Stalls = Timers.Update(isInDoubt ? null : current, isLost: isInDoubt && fault is null, replicas);
         return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
     }
 

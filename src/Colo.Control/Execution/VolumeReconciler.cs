@@ -112,7 +112,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         // The record may only seem lost because the cache lags. Also, an agent may have changed the record after its last report.
         if (plan.State == VolumeState.RecordLost)
         {
-            return plan.Actions is [VolumeAction.FindReplica] || !BacksOff(plan);
+            return plan.Actions is [VolumeAction.FindReplica, ..] || !BacksOff(plan);
         }
 
         // Without notifications, every observation is a poll.
@@ -144,9 +144,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         string? failure = null;
         foreach (VolumeAction action in plan.Actions)
         {
-            if (failure is not null && !(plan.Deletion is not null && action is VolumeAction.DeleteReplica))
+            bool isIndependent = action is VolumeAction.FindReplica || (plan.Deletion is not null && action is VolumeAction.DeleteReplica);
+            if (failure is not null && !isIndependent)
             {
-                // A deletion tries every node. Any other plan stops at its first failure.
+                // A deletion or a search tries every node. Any other plan stops at its first failure.
                 break;
             }
 
@@ -171,8 +172,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             failure ??= outcome.Message;
-            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary or VolumeAction.FindReplica
-                || plan.State == VolumeState.PrimaryLost;
+            bool isRefusal = action is VolumeAction.CheckCandidate or VolumeAction.StartSecondary || plan.State == VolumeState.PrimaryLost;
             foreach (VolumeAction back in isRefusal ? plan.IfRefused : [])
             {
                 ActionOutcome undone = await DoWhileAnsweringAsync(executor, back, decision.Seen, request.Volume.Spec, token);
@@ -180,11 +180,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
         }
 
-        if (deleted.Count > 0)
-        {
-            observer.CopyDeleted();
-        }
-
+        observer.Timers.Executed(plan.State);
         if (failure is null)
         {
             (backoff, lastFailure) = (null, null);

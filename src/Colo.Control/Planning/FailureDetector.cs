@@ -46,10 +46,10 @@ public static class FailureDetector
     public static readonly TimeSpan HeldTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>Finds a primary that answers and reports no fault, but will never serve. Null if there is none.</summary>
-    internal static PrimaryVerdict? Stuck(VolumeRecord record, ObservedReplica primary, Stalls stalls) =>
+    internal static PrimaryVerdict? Stuck(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, Stalls stalls) =>
         primary.IsSecondaryOf(record.Term)
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
-        : stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
+        : stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted && secondary is not { MayMissWrites: true }
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
         : null;
 

@@ -74,6 +74,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: its secondary came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
 
+    /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
+    public bool MayMissWrites { get; init; }
+
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
@@ -160,6 +163,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         BufferLimitBytes = status.BufferLimitBytes,
         Checkpoints = status.CheckpointSequence,
         CheckpointWanted = status.CheckpointWanted,
+        MayMissWrites = status.MayMissWrites,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
         FormerContents = status.FormerContents,

@@ -197,7 +197,9 @@ internal static class RecordRecovery
 
     private static VolumePlan Write(VolumeInput input, VolumeRecord rebuilt, string reason)
     {
-        VolumeRecord next = rebuilt with { Revision = NewestRevision(input) + 1 };
+        // An edit may have raised the term, and a term never falls.
+        long term = input.Record?.Term > rebuilt.Term ? input.Record.Term + 1 : rebuilt.Term;
+        VolumeRecord next = rebuilt with { Term = term, Revision = NewestRevision(input) + 1 };
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)
             : new VolumeAction.CreateRecord(next);
@@ -215,7 +217,7 @@ internal static class RecordRecovery
             .. input.Nodes.Where(n => n is { Answers: true, PoolFailingFor: null, State: ReplicaState.Absent })
                 .Select(n => new VolumeAction.FindReplica(n.Node)),
         ];
-        return Wait(input, message) with { Actions = [.. finds.Take(1)], IfRefused = [.. finds.Skip(1)] };
+        return Wait(input, message) with { Actions = finds };
     }
 
     private static VolumePlan Wait(VolumeInput input, string message) =>

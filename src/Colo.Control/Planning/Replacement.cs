@@ -30,7 +30,8 @@ public static class Replacement
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
                 _ when StaysAway(secondary, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
-                _ when StaysUnfilled(input, primary, secondary) =>
+                // If a move has not helped, the cause is probably on the primary's node.
+                _ when StaysUnfilled(input, primary, secondary) && !Leftovers(input, record).Any() =>
                     $"no resync of {record.Secondary} has worked for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ => null,
             };

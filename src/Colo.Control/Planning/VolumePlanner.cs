@@ -109,6 +109,12 @@ public static class VolumePlanner
             plan = plan with { Actions = [new VolumeAction.ApplySettings(primary.Node, record.Term)] };
         }
 
+        if (plan is { Actions.Count: 0, IsInSync: true } && secondary!.SettingsHash is { } hash
+            && hash != ReplicaSettings.Of(input.Spec).Hash)
+        {
+            plan = plan with { Actions = [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node, MustExist: true)] };
+        }
+
         return plan with
         {
             Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
@@ -231,7 +237,7 @@ public static class VolumePlanner
         // A former primary may take over at its latest write. As a secondary it would need a checkpoint.
         if (secondary.Role != Role.Secondary && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint)
         {
-            return null;
+            return secondary is { Role: Role.None } ? new VolumeAction.FindReplica(record.Secondary) : null;
         }
 
         // A candidate that refused may have failed a flush, which only a reopen clears.
@@ -305,7 +311,6 @@ public static class VolumePlanner
         VolumeAction[] actions =
         [
             .. secondary.KeepsCheckpoint == !takesCheckpoints || secondary.IsVmDiskReadOnly == (input.Spec.Mode == VolumeMode.Colo)
-                || (secondary.SettingsHash is { } hash && hash != ReplicaSettings.Of(input.Spec).Hash)
                 ? [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node)]
                 : Array.Empty<VolumeAction>(),
             .. due is null ? Array.Empty<VolumeAction>() : [new VolumeAction.Checkpoint(primary.Node, record.Term, due)],

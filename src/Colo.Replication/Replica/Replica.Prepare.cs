@@ -210,7 +210,7 @@ public sealed partial class Replica
             is { SecondaryState: not SecondaryState.InSync } record
         && record.Secondary == environment.NodeName;
 
-    /// <summary>Opens a replica that was released, or whose pool came late, so that a lost record can be rebuilt from its report.</summary>
+    /// <summary>Opens a replica that was released, or whose pool came late, so that it reports what it holds.</summary>
     private async Task OpenAsStoredAsync(CancellationToken token)
     {
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
@@ -221,13 +221,12 @@ public sealed partial class Replica
 
         if (known.Released && (await RecordCheck.ReadAsync(environment.RecordsOf(known.Spec), token))?.Revision >= known.RecordRevision)
         {
-            // It would serve under that record, which may be a backup from before the switchover. The fault makes it report.
-            SetFault("it was released for a switchover, and the record is in doubt");
-            return;
+            // It would serve under that record, which may be a backup from before the switchover.
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"volume {uid} was released here for a switchover");
         }
 
         ClearFault();
-        await OpenOrFaultAsync("to rebuild the record", () => metadata.UpdateAsync(s => s with { Released = false }));
+        await OpenOrFaultAsync("found again", () => metadata.UpdateAsync(s => s with { Released = false }));
     }
 
     private async Task AdoptLockedAsync(string? refusal)

@@ -26,6 +26,7 @@ public sealed partial class Replica
         if (fault is not null)
         {
             status.State = ReplicaState.Faulted;
+            DescribeContent(status);
         }
         else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)
         {

@@ -221,6 +221,7 @@ public sealed class SecondaryRole
             _ => ReplicaState.Done,
         };
         status.Connected = IsConnected;
+        status.MayMissWrites = lineage.Record.MayMissWrites;
         status.HoldsOlder = replica.HoldsOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
         status.ReadOnlyVmDisk = replica.IsVmDiskReadOnly;

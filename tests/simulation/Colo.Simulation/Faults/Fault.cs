@@ -37,6 +37,9 @@ internal enum FaultKind
     RecordLost,
     RecordRestored,
 
+    /// <summary>A person swaps the roles or changes the secondary's state. The revision stays.</summary>
+    RecordEdited,
+
     /// <summary>An update of the record arrives seconds late, after the agent that sent it has restarted.</summary>
     UpdateArrivesLate,
 

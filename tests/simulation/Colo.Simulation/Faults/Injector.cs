@@ -272,6 +272,11 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 when world.Arbiter.Record is { } newest && world.Machine(newest.Primary).Process?.IsPaused != true:
                 world.Arbiter.Restore(dice);
                 return Nothing;
+            case FaultKind.RecordEdited
+                when world.Arbiter.Stored is { Secondary.Length: > 0 } stored && stored == world.Arbiter.Record
+                && world.Machine(stored.Primary) is { IsRunning: true, Process.IsPaused: false }:
+                world.Arbiter.Edit(dice);
+                return Nothing;
             case FaultKind.GuestKilled when world.Arbiter.Record is { } served:
                 return KillGuest(world.Machine(served.Primary));
             case FaultKind.GuestKilledWhileCutOff when world.Arbiter.Record is { } serving:

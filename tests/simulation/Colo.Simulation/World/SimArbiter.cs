@@ -36,6 +36,10 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
     /// <summary>Simulates a restore from a backup.</summary>
     public void Restore(Dice which) => Stored = which.Pick(former);
 
+    public void Edit(Dice which) => Stored = which.Chance(0.5)
+        ? Stored! with { Primary = Stored.Secondary, Secondary = Stored.Primary }
+        : Stored! with { SecondaryState = Stored.SecondaryState == SecondaryState.InSync ? SecondaryState.Stale : SecondaryState.InSync };
+
     public RecordChange Create(VolumeRecord first)
     {
         if (Stored is not null)

@@ -91,6 +91,28 @@ public sealed class RecordTests
     }
 
     [Fact]
+    public async Task Edits_of_the_roles_or_the_term_are_undone()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x42);
+        (string primary, string secondary) = (volume.Record.Primary, volume.Record.Secondary);
+
+        foreach (long raise in new[] { 0, 1, -1 })
+        {
+            VolumeRecord before = volume.Record;
+            volume.Records.Delete();
+            volume.Records.TryCreate(before with { Primary = secondary, Secondary = primary, Term = before.Term + raise })
+                .Current!.Revision.ShouldBe(before.Revision);
+
+            await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected && r.Seen.Record!.Revision > before.Revision, "repaired");
+
+            volume.Record.Primary.ShouldBe(primary);
+            await Guest.ExpectAsync(volume.GuestUri(), 0x42);
+        }
+    }
+
+    [Fact]
     public async Task A_paused_leaders_delete_of_a_copy_that_was_taken_back_is_refused()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);

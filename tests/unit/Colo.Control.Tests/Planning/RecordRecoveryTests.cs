@@ -150,7 +150,7 @@ public sealed class RecordRecoveryTests
         VolumePlan plan = VolumePlanner.Plan(
             Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
 
-        plan.Actions.Concat(plan.IfRefused).ShouldBe([new VolumeAction.FindReplica("node-a"), new VolumeAction.FindReplica("node-b")]);
+        plan.Actions.ShouldBe([new VolumeAction.FindReplica("node-a"), new VolumeAction.FindReplica("node-b")]);
         plan.Message.ShouldContain("no node reports a replica");
     }
 

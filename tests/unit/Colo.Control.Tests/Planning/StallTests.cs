@@ -20,6 +20,20 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_secondary_that_lost_power_does_not_replace_a_complete_primary_that_only_waits()
+    {
+        VolumeInput input = Given.Input(
+            Record, Given.Primary() with { Suspended = true, Connected = false }, Given.Secondary() with { MayMissWrites = true });
+
+        VolumePlanner.Plan(input with { Stalls = new() { PrimaryHeld = Long } }).Actions.ShouldBeEmpty();
+    }
+
+    [Fact]
+    public void A_secondary_whose_pool_came_late_is_found_if_the_recovery_point_is_a_checkpoint() =>
+        Given.Plan(Record, Given.Silent("node-a", 60), Given.Empty("node-b"), Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
+            .IfRefused.ShouldBe([new VolumeAction.FindReplica("node-b")]);
+
+    [Fact]
     public void A_secondary_that_cannot_be_filled_moves_unless_it_has_writes_of_its_own()
     {
         Dictionary<string, PoolFacts> pools = new() { ["default"] = new(1L << 40) };
