@@ -24,6 +24,11 @@ public static class CheckpointSchedule
             return secondary.LacksCheckpoint ? $"{secondary.Node} holds none" : "the first of this term";
         }
 
+        if (interval is null && secondary is { KeepsCheckpoint: false, HoldsCheckpoint: true } && primary.SinceCheckpoint >= ShortestGap)
+        {
+            return "checkpoints were turned off, so the buffer is dropped";
+        }
+
         long buffered = Math.Max(primary.BufferedBytes, secondary.BufferedBytes);
         long limit = Math.Max(primary.BufferLimitBytes, secondary.BufferLimitBytes);
         bool pressed = secondary.CheckpointWanted || (limit > 0 && buffered >= limit * HighWater);

@@ -48,7 +48,9 @@ public static class FailoverPolicy
         RecoveryPoint point = request.RecoveryPoint ?? DefaultPoint(spec, survivor);
         if (request.ForceUid is null)
         {
-            return Eligible(record, survivor, point, complete, command);
+            return survivor is { MayMissWrites: true } && primary is { Serves: true, PoolFailingFor: null }
+                ? Refuse($"{survivor.Node} lost power or failed a flush, and may lack writes that {primary.Node} has", point)
+                : Eligible(record, survivor, point, complete, command);
         }
 
         if (request.ForceUid != uid)

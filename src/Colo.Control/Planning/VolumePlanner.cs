@@ -65,7 +65,7 @@ public static class VolumePlanner
                     $"{primary.Node} no longer holds its last checkpoint. "
                     + "Set spec.failover.recoveryPoint to LatestWrite to serve its current disk", IdleRecheck),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
-                [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, PromotionPoint(input, primary))]),
+                Promotion(input, primary)),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
             VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} is waiting for access to the volume's record", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
@@ -203,7 +203,10 @@ public static class VolumePlanner
         return Act(
             VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
-            IfRefused = Reopen(input, diagnosis),
+            IfRefused = diagnosis.Primary is { Role: Role.Secondary, State: not ReplicaState.Faulted, PoolFailingFor: null }
+                && record.SecondaryState == SecondaryState.InSync
+                ? Promotion(input, diagnosis.Primary)
+                : Reopen(input, diagnosis),
         };
     }
 
@@ -221,21 +224,25 @@ public static class VolumePlanner
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
+    private static VolumeAction[] Promotion(VolumeInput input, ObservedReplica primary) =>
+        [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, input.Record!.Term, PromotionPoint(input, primary))];
+
     private static VolumeAction[] Reopen(VolumeInput input, VolumeDiagnosis diagnosis) =>
         [.. new[] { OpenPrimary(input, diagnosis), OpenSecondary(input.Spec, input.Record!, diagnosis) }.OfType<VolumeAction>()];
 
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
     private static VolumeAction? OpenSecondary(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
-        if (record.SecondaryState != SecondaryState.InSync
-            || diagnosis.Verdict.Health is not (PrimaryHealth.Dead or PrimaryHealth.Faulted)
+        if (diagnosis.Verdict.Health is not (PrimaryHealth.Dead or PrimaryHealth.Faulted)
             || diagnosis.Secondary is not { Answers: true, PoolFailingFor: null } secondary)
         {
             return null;
         }
 
-        // A former primary may take over at its latest write. As a secondary it would need a checkpoint.
-        if (secondary.Role != Role.Secondary && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint)
+        // A former primary may take over at its latest write. As a secondary it would need a checkpoint. An outdated copy only has to
+        // be visible, for a forced failover.
+        if (record.SecondaryState != SecondaryState.InSync
+            || (secondary.Role != Role.Secondary && spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint))
         {
             return secondary is { Role: Role.None } ? new VolumeAction.FindReplica(record.Secondary) : null;
         }

@@ -44,6 +44,11 @@ public sealed partial class PrimaryReplica
         await Confirmed.WaitAsync(token);
         const string Reason = "the secondary was detached";
         await StopWaitingAsync(Reason, BlockStatus.Ok, token);
+        if (isRolledBack)
+        {
+            throw Refused(OlderCopy);
+        }
+
         await DegradeAndWaitAsync(Reason, token);
     }
 

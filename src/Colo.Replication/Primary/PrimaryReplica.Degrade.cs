@@ -65,7 +65,10 @@ public sealed partial class PrimaryReplica
         await calls.WaitAsync(token);
         try
         {
-            Degrade(reason, status, ServeState.Waiting);
+            if (!isRolledBack)
+            {
+                Degrade(reason, status, ServeState.Waiting);
+            }
         }
         finally
         {

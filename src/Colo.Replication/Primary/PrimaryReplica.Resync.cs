@@ -11,6 +11,9 @@ public sealed partial class PrimaryReplica
 {
     private ResyncCopy? resync;
 
+    /// <summary>The secondary in sync has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
+    private volatile bool isRolledBack;
+
     private const string NeedsFullResync = "writes were acknowledged without the secondary: a full resync is needed";
 
     /// <summary>Chooses the kind of resync from the requested mode, the record and both lineages.</summary>
@@ -66,6 +69,16 @@ public sealed partial class PrimaryReplica
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
                 $"the state of {link.PeerNode} is at write {peer.Record.Writes}, but was already at {own.PeerWrites}: "
+                + "it was restored from an old copy");
+        }
+
+        // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
+        if (!options.AcceptsOlderCopy && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
+        {
+            isRolledBack |= isRecordedInSync;
+            throw new ReplicationException(
+                ReplicationFault.Unrelated,
+                $"the state of the primary on {options.Node} is at write {own.Writes}, but was already at {peer.Record.PeerWrites}: "
                 + "it was restored from an old copy");
         }
 

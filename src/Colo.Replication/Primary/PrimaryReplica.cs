@@ -108,7 +108,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
     public string? FailoverReason =>
-        records.HoldsOlderCopy ? OlderCopy
+        records.HoldsOlderCopy || isRolledBack ? OlderCopy
         : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
         : IsDiskHung ? DiskHung
         : null;

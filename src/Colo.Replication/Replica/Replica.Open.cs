@@ -128,7 +128,8 @@ public sealed partial class Replica
 
             if (oldCopy is not null || (opened.Record.Writes > 0 && (known.HasLostMap || known.LineageWrites is null)))
             {
-                await opened.ForgetAsync();
+                // A disk that a resync left inconsistent must not pass for a complete one of unknown age.
+                await (opened.Record.Target.IsNone || known.IsAcceptedByUser ? opened.ForgetAsync() : opened.ResetAsync());
                 await store.FlushRollbackGuardAsync();
             }
 

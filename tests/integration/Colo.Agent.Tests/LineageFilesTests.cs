@@ -28,6 +28,19 @@ public sealed class LineageFilesTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
+    public async Task The_map_of_another_volume_is_rejected()
+    {
+        using TempDirectory replica = new();
+        await using (LineageStore store = await LineageStore.OpenAsync(replica.Path, 1 << 20, uid: "one"))
+        {
+            await store.WriteAsync(new() { Writes = 1 });
+        }
+
+        (await Should.ThrowAsync<StateFileException>(() => LineageStore.OpenAsync(replica.Path, 1 << 20, uid: "other")))
+            .Message.ShouldContain("another volume");
+    }
+
+    [Fact]
     public async Task What_was_written_is_read_back_by_the_next_process()
     {
         byte[] bits = new byte[MapBytes];

@@ -13,7 +13,8 @@ public sealed class InterruptedSecondaryTests
         pair.LoseLink();
         await pair.DegradedAsync(pair.A);
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
-        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Gate = (_, _) => Task.Delay(Timeout.InfiniteTimeSpan));
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Gate = (op, _) =>
+            op == "write" ? Task.Delay(Timeout.InfiniteTimeSpan) : Task.CompletedTask);
         pair.LoseLink();
         await pair.KillAsync(pair.B, withMachine: true);
         pair.B.Epochs = new(LineagePair.LengthBytes);

@@ -50,7 +50,7 @@ internal static class DiskIdentityCheck
         {
             throw new VolumeFaultException(
                 VolumeFaultKind.Damaged,
-                $"{contradiction}. The disk is not trusted. Delete this replica so that it is rebuilt from the other copy. "
+                $"{contradiction}. The disk is not trusted. If the other copy is in sync, this one is rebuilt from it. "
                     + $"If you are sure that the disk is right, write the volume's uid into {accept}");
         }
 

@@ -148,7 +148,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     }
 
     public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>
-        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) });
+        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid);
 
     public string SetAside()
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Text;
 using Colo.Blocks;
 using Colo.Linux;
 using Colo.Replication;
@@ -13,6 +14,7 @@ namespace Colo.Agent.Volumes;
 /// The layout, little-endian:
 /// <code>
 /// 0            header: magic "COLOLMAP", version, disk size, CRC-32C
+/// 32           CRC-32C of the volume's UID, or 0 in the file of an older agent
 /// 4096, 12288  log slots: magic, sequence, count, CRC-32C of the rest of the slot, extent numbers
 /// 20480        bitmap, see MapSector
 /// </code>
@@ -30,6 +32,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
     private const int SlotHeaderBytes = 24;
     private const int SlotChecksumAt = 20;
     private const int HeaderChecksumAt = 24;
+    private const int OwnerAt = 32;
     internal const int MapAt = FirstSlotAt + (2 * SlotBytes);
     private const int UnitBytes = MapSector.BitBytes;
     private const int SectorBytes = MapSector.Bytes;
@@ -77,6 +80,22 @@ internal sealed class LineageMapFile : IAsyncDisposable
     /// <summary>Creates an empty file, atomically and durably. Its activity log continues after the given sequence number.</summary>
     public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence, RawFileOptions? options) =>
         CreateAsync(path, diskBytes, sequence, [], bits: null, options);
+
+    /// <summary>Rejects the map of another volume, which would make a resync copy the wrong blocks.</summary>
+    public async Task ClaimAsync(string uid)
+    {
+        byte[] found = new byte[sizeof(uint)], own = new byte[sizeof(uint)];
+        BinaryPrimitives.WriteUInt32LittleEndian(own, Crc32C.Of(Encoding.UTF8.GetBytes(uid)));
+        Require(await file.ReadAsync(OwnerAt, found), "reading its header");
+        if (found.AsSpan().IsAllZero())
+        {
+            Require(await file.WriteAsync(OwnerAt, own), "writing its header");
+        }
+        else if (!found.AsSpan().SequenceEqual(own))
+        {
+            throw new StateFileException(StateFileError.Torn, path, "belongs to another volume. Delete it, and everything is copied");
+        }
+    }
 
     public Task<IReadOnlyList<int>> ReadActivityAsync() => ReadActivityAsync(mayBeBlank: false);
 

@@ -37,13 +37,14 @@ public sealed class LineageStore : IReplicaLineageFiles
     public static IEnumerable<string> FilesIn(string directory) =>
         new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(File.Exists);
 
-    public static async Task<LineageStore> OpenAsync(string directory, long diskBytes, RawFileOptions? mapOptions = null)
+    public static async Task<LineageStore> OpenAsync(string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "")
     {
         string path = Path.Combine(directory, MapName);
 
         // A primary that loses its secondary must write its record before it acknowledges another write, also if the pool is full.
         AtomicFile state = new(Path.Combine(directory, RecordName), "lineage", slotBytes: SlotBytes);
         LineageRollbackGuard guard = await LineageRollbackGuard.OpenAsync(Path.Combine(directory, GuardName));
+        LineageMapFile? map = null;
         try
         {
             bool hasRecord = state.Exists;
@@ -53,14 +54,16 @@ public sealed class LineageStore : IReplicaLineageFiles
                 File.Delete(path);
             }
 
-            LineageMapFile map = File.Exists(path)
+            map = File.Exists(path)
                 ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
                 : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
 
+            await (uid.Length > 0 ? map.ClaimAsync(uid) : Task.CompletedTask);
             return new(state, map, guard);
         }
         catch
         {
+            await (map?.DisposeAsync() ?? ValueTask.CompletedTask);
             await guard.DisposeAsync();
             throw;
         }

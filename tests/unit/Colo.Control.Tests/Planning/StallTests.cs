@@ -29,6 +29,20 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_delayed_promotion_is_retried_if_the_former_primary_cannot_take_over()
+    {
+        VolumeInput input = Given.Input(Record.TakenOver("node-b", SecondaryState.InSync), Given.Empty("node-a"), Given.Secondary()) with
+        {
+            Stalls = new() { PrimaryHeld = Long },
+        };
+        VolumeAction promote = new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite);
+
+        Written(input).Primary.ShouldBe("node-a");
+        VolumePlanner.Plan(input).IfRefused.ShouldBe([promote]);
+        VolumePlanner.Plan(input with { Nodes = [Given.Silent("node-a", 60), Given.Secondary()] }).Actions.ShouldBe([promote]);
+    }
+
+    [Fact]
     public void A_secondary_whose_pool_came_late_is_found_if_the_recovery_point_is_a_checkpoint() =>
         Given.Plan(Record, Given.Silent("node-a", 60), Given.Empty("node-b"), Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
             .IfRefused.ShouldBe([new VolumeAction.FindReplica("node-b")]);
