@@ -36,7 +36,7 @@ internal static class RecordRecovery
         long newest = NewestRevision(input);
         return record.Revision < newest
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
-            : Overrules(input.NewestRecord, record) ? "the record was edited"
+            : Overrules(input.NewestRecord, record) || HasSwappedRoles(input, record) ? "the record was edited"
             : record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } replica && replica.RecordId != record.RecordId
             ? $"the replica on {replica.Node} belongs to a different record"
             : replicas.FirstOrDefault(r => r.Term > record.Term && (r.Node == record.Primary || input.TrustedNodes.Contains(r.Node)))
@@ -72,6 +72,12 @@ internal static class RecordRecovery
             return rebuild with { Actions = [.. Takeover.Checked(chosen, term + 1, point, isForced: true), .. rebuild.Actions, serve] };
         }
 
+        if (input.KnownRecord is { } edited && edited.Term == term && HasSwappedRoles(input, edited))
+        {
+            SecondaryState proven = secondary is null ? SecondaryState.Stale : SecondaryState.InSync;
+            return Write(input, edited with { Primary = edited.Secondary, Secondary = edited.Primary, SecondaryState = proven }, reason);
+        }
+
         if (input.NewestRecord is { } known && IsNewest(input, known) && replicas.All(r => r.Term <= known.Term))
         {
             return Write(input, known, reason);
@@ -102,6 +108,11 @@ internal static class RecordRecovery
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state), reason);
     }
+
+    /// <summary>Roles never change within a term. So the record is wrong if both of its nodes report the opposite.</summary>
+    private static bool HasSwappedRoles(VolumeInput input, VolumeRecord record) =>
+        input.Replica(record.Primary)?.IsSecondaryOf(record.Term) == true
+        && input.Replica(record.Secondary)?.IsPrimaryOf(record.Term) == true;
 
     /// <summary>The newest copy. If the user has named nodes, only their copies count.</summary>
     private static ObservedReplica? ForcedChoice(VolumeInput input, ObservedReplica[] primaries, ObservedReplica[] replicas)

@@ -403,6 +403,28 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public async Task A_primary_restored_to_before_its_last_rejoin_stays_out_however_often_it_retries()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
+        await pair.KillAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+        await pair.KillAsync(pair.A);
+        pair.A.Store = old;
+        PrimaryReplica restored = await pair.OpenPrimaryAsync(pair.A);
+
+        for (int attempt = 0; attempt < 5; attempt++)
+        {
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
+        }
+
+        await Should.ThrowAsync<ReplicationException>(async () => await restored.DetachSecondaryAsync(restored.Term));
+        restored.FailoverReason.ShouldBe(PrimaryReplica.OlderCopy);
+        pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
     public async Task A_copy_that_was_recreated_on_a_node_is_not_taken_for_an_older_state_of_the_former_one()
     {
         ReplicaLineage secondary = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), LineagePair.LengthBytes, "life");

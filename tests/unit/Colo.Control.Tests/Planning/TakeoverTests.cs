@@ -71,7 +71,7 @@ public sealed class TakeoverTests
         VolumePlan plan = Given.Plan(Switched with { SecondaryState = SecondaryState.Stale }, Given.Empty("node-a"), Dead);
 
         plan.State.ShouldBe(VolumeState.PrimaryLost);
-        plan.Actions.ShouldBeEmpty();
+        plan.Actions.ShouldBe([new VolumeAction.FindReplica("node-a")]);
     }
 
     [Fact]
