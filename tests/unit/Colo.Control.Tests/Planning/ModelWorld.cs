@@ -313,6 +313,7 @@ internal sealed class ModelWorld
             Disconnect(this[hold.Node]);
         }),
         VolumeAction.Promote promote => Change(MayPromote(promote), () => PromoteNow(this[promote.Node], promote.Term)),
+        VolumeAction.FindReplica => false, // No pool of the model comes late.
         _ => throw new InvalidOperationException($"the model has no {action}"),
     };
 
