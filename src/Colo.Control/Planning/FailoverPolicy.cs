@@ -130,7 +130,7 @@ public static class FailoverPolicy
                 || survivor.LacksCheckpoint || survivor.Role != Role.Secondary) =>
                 Refuse(
                     $"{survivor.Node} holds no checkpoint. "
-                    + "A failover with `--recovery-point LatestWrite` serves the current content of its disk", point),
+                    + "A failover with `--recovery-point LatestWrite` serves its latest complete content", point),
 
             // The record says InSync, so the resync has not begun, or its end is being recorded. CheckCandidate detects which.
             _ => new(FailoverVerdict.Allowed, $"{survivor.Node} is in sync", point),

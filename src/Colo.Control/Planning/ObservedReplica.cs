@@ -77,6 +77,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
+    /// <inheritdoc cref="VolumeStatus.CannotRepair"/>
+    public bool CannotRepair { get; init; }
+
+    /// <inheritdoc cref="VolumeStatus.RejectsSecondary"/>
+    public bool RejectsSecondary { get; init; }
+
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
@@ -164,6 +170,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Checkpoints = status.CheckpointSequence,
         CheckpointWanted = status.CheckpointWanted,
         MayMissWrites = status.MayMissWrites,
+        CannotRepair = status.CannotRepair,
+        RejectsSecondary = status.RejectsSecondary,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
         FormerContents = status.FormerContents,

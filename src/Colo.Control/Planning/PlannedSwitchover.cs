@@ -1,7 +1,7 @@
 using Colo.Contracts;
 namespace Colo.Control;
 
-/// <summary>A pending switchover: requested by a user, or caused by a cordon, an exclusion or a change of the spec.</summary>
+/// <summary>A pending switchover: requested by a user, or caused by a cordon, an exclusion, a full pool or a change of the spec.</summary>
 /// <param name="IsRequested">A user waits for the result. Otherwise the switchover runs whenever it becomes possible.</param>
 internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
@@ -21,6 +21,11 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
         {
             return new(
                 record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
+        }
+
+        if (input.Replica(record.Primary) is { CannotRepair: true } && input.Spec.Failover.Policy != FailoverMode.Manual)
+        {
+            return new(record.Secondary, false, $"the disk of {record.Primary} rejects writes");
         }
 
         // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.

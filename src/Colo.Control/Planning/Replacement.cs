@@ -30,8 +30,8 @@ public static class Replacement
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
                 _ when StaysAway(secondary, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
-                // If a move has not helped, the cause is probably on the primary's node.
-                _ when StaysUnfilled(input, primary, secondary) && !Leftovers(input, record).Any() =>
+                // If two moves have not helped, the cause is probably on the primary's node.
+                _ when StaysUnfilled(input, primary, secondary) && Leftovers(input, record).Count() < 2 =>
                     $"no resync of {record.Secondary} has worked for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ => null,
             };
@@ -41,7 +41,7 @@ public static class Replacement
     internal static bool StaysUnfilled(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary) =>
         input.Spec.Failover.ReplaceAfter.Value is var limit && limit > TimeSpan.Zero
         && input.Stalls.SecondaryUnfilled >= limit && input.Stalls.SecondaryUnfilled >= ShortestUnfilled
-        && !IsAttached(primary) && secondary is not null && Rebuild.Descends(primary, secondary);
+        && !IsAttached(primary) && !primary.RejectsSecondary && secondary is not null && Rebuild.Descends(primary, secondary);
 
     /// <summary>Its agent is unreachable, or its pool fails its probe.</summary>
     private static bool StaysAway(ObservedReplica? secondary, TimeSpan replaceAfter) =>

@@ -76,6 +76,10 @@ public static class VolumePlanner
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it is no longer in sync",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
+            // Only the calls to its agent fail. The recovery point must not age meanwhile.
+            VolumeState.SecondaryLost when primary.Connected && record.SecondaryState == SecondaryState.InSync
+                && CheckpointSchedule.Due(input.Spec, asked: false, primary, secondary!) is { } due =>
+                Act(state, SecondaryLostReason(record, primary, secondary), new VolumeAction.Checkpoint(primary.Node, record.Term, due)),
             VolumeState.SecondaryLost =>
                 Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),
             VolumeState.SecondaryUnprepared => PrepareSecondary(record, primary, secondary!),

@@ -54,6 +54,9 @@ public sealed record LineageRecord
     /// </summary>
     public bool MayMissWrites { get; init; }
 
+    /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
+    public bool HasNewLife { get; init; }
+
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
     public IReadOnlyList<int> Suspects { get; init; } = [];
 

@@ -139,7 +139,8 @@ public sealed class ReplicaLineage
         }
 
         IReadOnlyList<int> leftover = Activity.Hot();
-        LineageRecord next = record with { Life = life };
+        bool hasNewLife = record.HasNewLife || (record.Life.Length > 0 && record.Life != life);
+        LineageRecord next = record with { Life = life, HasNewLife = hasNewLife };
         if (leftover.Count + record.Suspects.Count > 0 && record.Attached)
         {
             next = next with
@@ -231,6 +232,7 @@ public sealed class ReplicaLineage
         LineageRecord next = record with
         {
             Attached = true,
+            HasNewLife = false,
             PeerNode = peerNode,
             PeerLife = peer?.Record.Life ?? "",
             PeerWrites = peer?.Record.Writes ?? 0,
@@ -340,6 +342,7 @@ public sealed class ReplicaLineage
             PeerWrites = announcement.PrimaryWrites,
             PeerCopy = announcement.PrimaryCopy,
             Life = life,
+            HasNewLife = false,
         });
         await EndMapAsync();
         await Activity.ClearAsync();

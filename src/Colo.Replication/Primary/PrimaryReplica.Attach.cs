@@ -77,7 +77,7 @@ public sealed partial class PrimaryReplica
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
         ResyncDecision decision = await DecideAsync(link, mode, token);
-        WantsVerify |= decision is { Mode: not AttachMode.Full, Peer.Record.MayMissWrites: true };
+        WantsVerify |= decision is { Mode: not AttachMode.Full, Peer.Record: { MayMissWrites: true } or { HasNewLife: true } };
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {

@@ -15,6 +15,12 @@ public sealed partial class PrimaryReplica
 
     private readonly RequestGate repairWrites = new();
     private int isRepairing;
+    private long repairAdvancedAt;
+
+    /// <summary>The disk keeps rejecting writes that the secondary has. A switchover ends the guest's errors without a loss.</summary>
+    public bool CannotRepair =>
+        outOfSync.LocalFailed is { CountSet: > 0 } && Volatile.Read(ref isRepairing) == 1
+        && time.GetElapsedTime(Volatile.Read(ref repairAdvancedAt)) >= DiskTimeout;
 
     /// <summary>The link for guest reads and read repair. Null unless the secondary has every acknowledged write.</summary>
     private IReplicationLink? CompleteSecondary =>
@@ -87,6 +93,11 @@ public sealed partial class PrimaryReplica
 
     private void BeginRepair()
     {
+        if (Volatile.Read(ref isRepairing) == 0)
+        {
+            Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
+        }
+
         if (Interlocked.Exchange(ref isRepairing, 1) == 0)
         {
             tasks.Own(RepairUntilDoneAsync());
@@ -150,6 +161,7 @@ public sealed partial class PrimaryReplica
             }
 
             outOfSync.Repaired(piece);
+            Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
             return true;
         }
         finally

@@ -75,7 +75,8 @@ public sealed partial class PrimaryReplica
         // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
         if (!options.AcceptsOlderCopy && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
         {
-            isRolledBack |= isRecordedInSync;
+            // The secondary may lie, so its word alone does not depose a primary.
+            isRolledBack |= isRecordedInSync && own.HasNewLife;
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
                 $"the state of the primary on {options.Node} is at write {own.Writes}, but was already at {peer.Record.PeerWrites}: "

@@ -170,7 +170,7 @@ public sealed partial class PrimaryReplica
         RequireRecorded(await records.SetInSyncAsync(equal.Link.PeerNode, content, token), equal.Link.PeerNode);
     }
 
-    private void Fence(string reason)
+    internal void Fence(string reason)
     {
         if (serve.TryChange(
             [ServeState.Confirming, ServeState.Waiting, ServeState.Replicating, ServeState.Suspended, ServeState.Degraded],

@@ -59,6 +59,8 @@ public sealed partial class PrimaryReplica
             if (!await lineage!.Activity.ActivateAsync(range, this))
             {
                 await Task.Delay(FullLogRetryPause, time);
+                // Extents with a failed write never leave the log.
+                return CannotRepair ? BlockStatus.NoSpace : BlockStatus.Ok;
             }
 
             return BlockStatus.Ok;

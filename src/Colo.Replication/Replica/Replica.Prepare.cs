@@ -34,6 +34,12 @@ public sealed partial class Replica
                     await SetAsideAsync(e.Message);
                     await PrepareOnceAsync();
                 }
+                catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.Unavailable && spec.Term > Spec?.Term)
+                {
+                    // This node cannot read the record. Its guest must be disconnected anyway, so that it looks for the new primary.
+                    primary?.Replica.Fence($"this node received a call of term {spec.Term}");
+                    throw;
+                }
             },
             token);
         return created;
@@ -219,7 +225,8 @@ public sealed partial class Replica
             return;
         }
 
-        if (known.Released && (await RecordCheck.ReadAsync(environment.RecordsOf(known.Spec), token))?.Revision >= known.RecordRevision)
+        VolumeRecord? record = known.Released ? await RecordCheck.ReadAsync(environment.RecordsOf(known.Spec), token) : null;
+        if (record?.Term == known.Spec.Term && record.Revision >= known.RecordRevision)
         {
             // It would serve under that record, which may be a backup from before the switchover.
             throw new VolumeFaultException(VolumeFaultKind.Precondition, $"volume {uid} was released here for a switchover");

@@ -128,7 +128,7 @@ public sealed partial class SecondaryReplica
             {
                 await replica.gate.EnterAsync();
                 CheckpointBuffers? buffers = replica.buffers;
-                if (!HoldsCheckpoint || buffers is null || hasEnded)
+                if (!HoldsCheckpoint || buffers is null || hasEnded || replica.IsResyncing)
                 {
                     replica.gate.Exit();
                     return BlockStatus.Shutdown;

@@ -120,8 +120,11 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
             CheckpointBuffers fresh = await rotation.TakeAsync();
             await rotation.RequireEmptiableAsync(fresh);
             LatchedError? before = errors.First;
-            await SwapAsync(
-                fresh, !filling && !IsPartlyResynced ? PhaseInSync : IsConsistent ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
+            // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
+            EpochPhase phase = IsConsistent ? filling ? EpochPhase.FillingOverOlder : EpochPhase.Viewless
+                : filling || IsPartlyResynced ? EpochPhase.Filling
+                : PhaseInSync;
+            await SwapAsync(fresh, phase);
             ExpectAnnouncement();
             errors.ClearIf(before);
             Enter(next);

@@ -145,10 +145,12 @@ public sealed class LocalTests
         await local.UpAsync("", "--restart-agents");
         await local.WriteAsync(0x3c, "0", "1M");
 
-        string before = local.AgentPid("node-a");
+        string before = local.AgentPid("node-a"), uri = await local.GuestUriAsync();
         await local.SignalAgentAsync("node-a", "KILL");
 
         await Eventually.TrueAsync(() => local.AgentPid("node-a") != before, "a new agent was started");
+        // The status may still be the one from before the kill.
+        await Eventually.TrueAsync(async () => (await Tool.RunAsync("nbdinfo", "--size", uri)).ExitCode == 0, "a node serves again");
         await local.WaitAsync("--for", "Protected");
         await local.ShouldReadAsync(0x3c, "0", "1M");
     }

@@ -410,7 +410,7 @@ public sealed class LineageTests
         await pair.KillAsync(pair.A);
         await pair.OpenPrimaryAsync(pair.A);
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
-        await pair.KillAsync(pair.A);
+        await pair.KillAsync(pair.A, withMachine: true);
         pair.A.Store = old;
         PrimaryReplica restored = await pair.OpenPrimaryAsync(pair.A);
 
@@ -422,6 +422,22 @@ public sealed class LineageTests
         await Should.ThrowAsync<ReplicationException>(async () => await restored.DetachSecondaryAsync(restored.Term));
         restored.FailoverReason.ShouldBe(PrimaryReplica.OlderCopy);
         pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
+    public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.KillAsync(pair.A);
+        await pair.KillAsync(pair.B);
+        pair.B.Store.Record = pair.B.Store.Record with { PeerWrites = 1000 };
+        await pair.OpenSecondaryAsync(pair.B, starts: false);
+        PrimaryReplica honest = await pair.OpenPrimaryAsync(pair.A);
+
+        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
+        await honest.DetachSecondaryAsync(honest.Term);
+
+        (honest.FailoverReason, honest.ServeState).ShouldBe((null, ServeState.Degraded));
     }
 
     [Fact]

@@ -62,6 +62,7 @@ internal static class LineageJson
         Attached = lineage.Attached,
         ServedAlone = lineage.ServedAlone,
         MayMissWrites = lineage.MayMissWrites,
+        HasNewLife = lineage.HasNewLife,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
         Life = lineage.Life,
@@ -88,6 +89,7 @@ internal static class LineageJson
             // An older agent did not write this. The closest equivalent is a bitmap without an attached secondary.
             ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
             MayMissWrites = lineage.MayMissWrites,
+            HasNewLife = lineage.HasNewLife,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
             Life = lineage.Life,
@@ -128,6 +130,8 @@ internal sealed record StoredLineage
     public bool Attached { get; init; }
 
     public bool? ServedAlone { get; init; }
+
+    public bool HasNewLife { get; init; }
 
     public bool MayMissWrites { get; init; }
 

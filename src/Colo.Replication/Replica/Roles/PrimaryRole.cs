@@ -28,6 +28,7 @@ public sealed class PrimaryRole
     private readonly SemaphoreSlim attaching = new(1);
     private Task watching = Task.CompletedTask;
     private TimeSpan? promotedIn;
+    private volatile string? rejectedNode;
 
     private PrimaryRole(
         IReplicaEnvironment environment,
@@ -136,6 +137,7 @@ public sealed class PrimaryRole
         }
         catch (VolumeFaultException e) when (replica.ServeState != ServeState.Replicating)
         {
+            rejectedNode = e.InnerException is ReplicationException { Fault: ReplicationFault.Unrelated } ? peer.Node : rejectedNode;
             link.Failed(e.Message);
             throw;
         }
@@ -226,6 +228,8 @@ public sealed class PrimaryRole
             status.Fault = replica.ServeReason;
         }
 
+        status.CannotRepair = replica.CannotRepair;
+        status.RejectsSecondary = rejectedNode is not null && rejectedNode == metadata.Current.Spec.Peer?.Node;
         status.RolledBackBytes = replica.RolledBackBytes;
         status.Epoch = replica.Epoch;
         status.WithoutCheckpoints = metadata.Current.Spec.WithoutCheckpoints;
@@ -311,6 +315,7 @@ public sealed class PrimaryRole
                 await replica.AttachSecondaryAsync(term, connected, mode, token);
             }
         });
+        rejectedNode = null;
         link.Attached(connected);
         await metadata.UpdateAsync(known => known with { PeerGeneration = connected.PeerGeneration });
         log.Attached(uid, term.Value, connected.PeerNode, replica.AttachedMode ?? mode);

@@ -43,6 +43,15 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_primary_whose_pool_stays_full_hands_over_unless_the_policy_is_manual()
+    {
+        ObservedReplica full = Given.Primary() with { CannotRepair = true };
+
+        Given.Plan(Record, full, Given.Secondary()).State.ShouldBe(VolumeState.SwitchingOver);
+        Given.Plan(Record, full, Given.Secondary(), Given.Spec(FailoverMode.Manual)).Actions.ShouldBeEmpty();
+    }
+
+    [Fact]
     public void A_secondary_whose_pool_came_late_is_found_if_the_recovery_point_is_a_checkpoint() =>
         Given.Plan(Record, Given.Silent("node-a", 60), Given.Empty("node-b"), Given.Spec() with { Mode = VolumeMode.MicroCheckpoint })
             .IfRefused.ShouldBe([new VolumeAction.FindReplica("node-b")]);
