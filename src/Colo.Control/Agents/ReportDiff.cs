@@ -10,6 +10,7 @@ internal static class ReportDiff
         before.Connected != now.Connected || before.Suspended != now.Suspended || before.Fault != now.Fault
             || !Equals(before.Error, now.Error) ||
         before.CheckpointWanted != now.CheckpointWanted || before.HoldsOlder != now.HoldsOlder
+        || before.CannotRepair != now.CannotRepair
             || before.HoldsCheckpoint != now.HoldsCheckpoint ||
         before.Content != now.Content ||
         !Equals(before.Endpoints, now.Endpoints) || before.Generation != now.Generation ||
