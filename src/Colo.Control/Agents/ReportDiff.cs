@@ -6,18 +6,15 @@ namespace Colo.Control;
 internal static class ReportDiff
 {
     public static bool Differs(VolumeStatus before, VolumeStatus now) =>
-        before.Role != now.Role || before.State != now.State || before.Term != now.Term || before.SecondaryState != now.SecondaryState ||
-        before.Connected != now.Connected || before.Suspended != now.Suspended || before.Fault != now.Fault
-            || !Equals(before.Error, now.Error) ||
-        before.CheckpointWanted != now.CheckpointWanted || before.HoldsOlder != now.HoldsOlder
-        || before.CannotRepair != now.CannotRepair
-            || before.HoldsCheckpoint != now.HoldsCheckpoint ||
-        before.Content != now.Content ||
-        !Equals(before.Endpoints, now.Endpoints) || before.Generation != now.Generation ||
-        before.AttachFailure != now.AttachFailure || before.RecordRevision != now.RecordRevision
-            || (before.Resync is null) != (now.Resync is null) ||
-        before.SizeBytes != now.SizeBytes || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State ||
-        (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0);
+        before.Role != now.Role || before.State != now.State || before.Term != now.Term || before.SecondaryState != now.SecondaryState
+        || before.Connected != now.Connected || before.Suspended != now.Suspended || before.Fault != now.Fault
+        || !Equals(before.Error, now.Error) || before.CannotRepair != now.CannotRepair || before.AttachFailure != now.AttachFailure
+        || before.CheckpointWanted != now.CheckpointWanted || before.HoldsCheckpoint != now.HoldsCheckpoint
+        || before.HoldsOlder != now.HoldsOlder || before.Content != now.Content || before.Generation != now.Generation
+        || !Equals(before.Endpoints, now.Endpoints) || before.RecordRevision != now.RecordRevision || before.SizeBytes != now.SizeBytes
+        || before.SettingsHash != now.SettingsHash || (before.Resync is null) != (now.Resync is null)
+        || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State
+        || (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0);
 
     public static bool Differs(NodeStatus before, NodeStatus now) =>
         before.Instance != now.Instance || before.BootId != now.BootId || before.ReplicationAddress != now.ReplicationAddress ||

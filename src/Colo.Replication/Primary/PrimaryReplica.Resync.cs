@@ -76,7 +76,7 @@ public sealed partial class PrimaryReplica
         if (!options.AcceptsOlderCopy && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
         {
             // The secondary may lie, so its word alone does not depose a primary.
-            isRolledBack |= isRecordedInSync && own.HasNewLife;
+            isRolledBack |= isRecordedInSync && (own.HasNewLife || options.HasRebooted);
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
                 $"the state of the primary on {options.Node} is at write {own.Writes}, but was already at {peer.Record.PeerWrites}: "

@@ -55,7 +55,8 @@ public sealed partial class Replica
             }
 
             primary = await OpenPrimaryAsync(
-                storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry));
+                storage, opened,
+                new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry, HasRebooted: before.BootId != boot));
         }
 
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);

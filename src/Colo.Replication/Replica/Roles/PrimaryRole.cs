@@ -98,6 +98,7 @@ public sealed class PrimaryRole
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
+                HasRebooted = start.HasRebooted,
                 MayReopen = !start.IsRetry,
                 ArbiterRetryLast = limits.RetryInterval,
                 ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond,
@@ -463,4 +464,5 @@ public sealed class PrimaryRole
 /// <param name="MayHaveInFlight">True after a crash: the last writes may have reached one copy only.</param>
 /// <param name="WaitForSecondary">See <see cref="PrimaryReplicaOptions.WaitForSecondary"/>.</param>
 /// <param name="IsRetry">The primary itself asked to be reopened.</param>
-public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false);
+/// <param name="HasRebooted">See <see cref="PrimaryReplicaOptions.HasRebooted"/>.</param>
+public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false, bool HasRebooted = false);
