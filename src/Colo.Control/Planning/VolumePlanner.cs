@@ -184,6 +184,7 @@ public static class VolumePlanner
             progress.Step switch
     {
         SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
+            [
             new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
             new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover"),
             new VolumeAction.HoldWrites(primary.Node, record.Term),
