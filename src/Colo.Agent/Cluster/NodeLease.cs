@@ -42,12 +42,24 @@ public sealed class NodeLease(
     private static readonly TimeSpan StoppingTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Duration = TimeSpan.FromSeconds(DurationSeconds);
 
+    private readonly TaskCompletionSource acquired = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private V1Lease? held;
     private (string ResourceVersion, string First, long Since) otherHolder = ("", "", 0);
-    private bool everHeld;
     private NodeLeaseState state;
 
     public NodeLeaseState State => state;
+
+    /// <summary>Waits a moment for the first acquisition. A later outage of the API server does not take the name away.</summary>
+    /// <exception cref="IOException">Another agent may own this node's name.</exception>
+    public async Task RequireOwnNameAsync(CancellationToken token)
+    {
+        await acquired.Task.WaitAsync(cluster.RequestTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        token.ThrowIfCancellationRequested();
+        if (!acquired.Task.IsCompleted || state == NodeLeaseState.HeldByAnother)
+        {
+            throw new IOException($"this agent does not hold the Lease {cluster.Namespace}/{Name}");
+        }
+    }
 
     private string Name => NamePrefix + options.NodeName.ToLowerInvariant();
 
@@ -104,8 +116,8 @@ public sealed class NodeLease(
             held = await RenewAsync(limit.Token);
             if (held is not null)
             {
-                everHeld = true;
                 SetState(NodeLeaseState.Held, "");
+                acquired.TrySetResult();
             }
         }
         catch (HttpOperationException e) when (e.Response.StatusCode == System.Net.HttpStatusCode.Conflict)
@@ -156,7 +168,9 @@ public sealed class NodeLease(
         string? instance = found.GetAnnotation(InstanceAnnotation);
         if (instance == identity.Instance
             || string.IsNullOrEmpty(found.Spec?.HolderIdentity)
-            || (!everHeld && found.GetAnnotation(StorageAnnotation) == identity.Storage))
+            || (!acquired.Task.IsCompleted && found.GetAnnotation(StorageAnnotation) == identity.Storage
+                // A clone of this node has the same storage ID. But the former process is dead if this one could bind its address.
+                && found.GetAnnotation(GrpcAnnotation) == addresses.Grpc))
         {
             return true;
         }
@@ -185,7 +199,7 @@ public sealed class NodeLease(
     /// <summary>Two agents with one node name could both act as the primary. The newer one exits before it gets a call.</summary>
     private void ExitIfNewer()
     {
-        if (!everHeld)
+        if (!acquired.Task.IsCompleted)
         {
             Environment.ExitCode = 1;
             lifetime.StopApplication();

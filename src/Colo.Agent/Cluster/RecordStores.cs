@@ -3,14 +3,38 @@ using Colo.Replication;
 
 namespace Colo.Agent.Cluster;
 
-public sealed class RecordStores(ClusterAccess cluster)
+public sealed class RecordStores(ClusterAccess cluster, NodeLease lease)
 {
     /// <summary>Without a Kubernetes client, the store of an object always fails. Guest I/O is then held, not lost.</summary>
     public IVolumeRecordStore Of(ReplicaSpec spec) =>
         !spec.ArbiterKubernetes ? new VolumeRecordFile(spec.ArbiterDirectory, spec.Uid)
         : cluster.IsEnabled
-            ? new VolumeRecordObject(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout }
+            ? new LeasedStore(
+                new VolumeRecordObject(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout },
+                lease)
         : new UnavailableStore(spec);
+
+    /// <summary>The record names a node, not a process. Without the Lease, a clone of the node would serve as a second primary.</summary>
+    private sealed class LeasedStore(IVolumeRecordStore store, NodeLease lease) : IVolumeRecordStore
+    {
+        public string Location => store.Location;
+
+        public async Task<VolumeRecord?> ReadAsync(CancellationToken token)
+        {
+            await lease.RequireOwnNameAsync(token);
+            return await store.ReadAsync(token);
+        }
+
+        public async Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token)
+        {
+            await lease.RequireOwnNameAsync(token);
+            return await store.TryReplaceAsync(expected, next, token);
+        }
+
+        public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => store.TryCreateAsync(first, token);
+
+        public Task DeleteAsync(CancellationToken token) => store.DeleteAsync(token);
+    }
 
     private sealed class UnavailableStore(ReplicaSpec spec) : IVolumeRecordStore
     {

@@ -2,18 +2,19 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>How long a volume has made no progress although its agents answer. Measured by the observer's clock.</summary>
+/// <summary>How long a volume has made no progress although its agents are alive. Measured by the observer's clock.</summary>
 /// <param name="RecordLost">The record is missing or outdated.</param>
 /// <param name="PrimaryHeld">The primary holds I/O or is not promoted yet, while the record is readable, unchanged and InSync.</param>
 /// <param name="SecondaryUnfilled">The primary serves, and no resync of the secondary lasts.</param>
-public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled);
+/// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
+public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable);
 
 internal sealed class StallTimers(TimeProvider time)
 {
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, held, attached, unfilled;
+    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable;
     private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -28,7 +29,8 @@ internal sealed class StallTimers(TimeProvider time)
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary }, record),
-            Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)));
+            Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
+            Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node));
     }
 
     /// <summary>How long the condition has held for the same subject.</summary>

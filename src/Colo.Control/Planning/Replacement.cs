@@ -28,7 +28,7 @@ public static class Replacement
                 { Excluded: true } => $"{record.Secondary} is excluded from placement",
                 null when secondary is { Answers: false } && secondary.SilentFor >= GoneGrace => $"the node {record.Secondary} is gone",
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
-                _ when StaysAway(secondary, input.Spec.Failover.ReplaceAfter) =>
+                _ when StaysAway(secondary, input.Stalls, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 // If two moves have not helped, the cause is probably on the primary's node.
                 _ when StaysUnfilled(input, primary, secondary) && Leftovers(input, record).Count() < 2 =>
@@ -44,9 +44,9 @@ public static class Replacement
         && !IsAttached(primary) && !primary.RejectsSecondary && secondary is not null && Rebuild.Descends(primary, secondary);
 
     /// <summary>Its agent is unreachable, or its pool fails its probe.</summary>
-    private static bool StaysAway(ObservedReplica? secondary, TimeSpan replaceAfter) =>
+    private static bool StaysAway(ObservedReplica? secondary, Stalls stalls, TimeSpan replaceAfter) =>
         replaceAfter > TimeSpan.Zero && secondary is not null
-        && (secondary.Answers ? secondary.PoolFailingFor >= replaceAfter : secondary.SilentFor >= replaceAfter);
+        && (secondary.PoolFailingFor >= replaceAfter || secondary.SilentFor >= replaceAfter || stalls.SecondaryUnreachable >= replaceAfter);
 
     /// <summary>The node of the new copy. If the result is null, <paramref name="refusal"/> says why.</summary>
     public static string? Target(VolumeInput input, VolumeRecord record, out string refusal)

@@ -184,13 +184,13 @@ public static class VolumePlanner
             progress.Step switch
     {
         SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
-            [
+        [
             new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
             new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover"),
             new VolumeAction.HoldWrites(primary.Node, record.Term),
-                // A released primary no longer reports this reason, so the next plan would reopen it.
-                .. primary.CannotRepair ? Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover") : [],
-            ]),
+            // A released primary no longer reports this reason, so the next plan would reopen it.
+            .. primary.CannotRepair ? Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover") : [],
+        ]),
         SwitchoverStep.RecordSwap => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
             Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover", isDrained: true)) with
         {

@@ -52,6 +52,25 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
+    public async Task A_clone_of_the_primarys_node_exits_without_touching_the_record()
+    {
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        string uid = await pair.CreateAsync("cloned");
+        Contracts.VolumeRecord? before = await pair.Record("cloned", uid).ReadAsync(CancellationToken.None);
+        using TempDirectory root = new(onTmpfs: true);
+        Directory.CreateDirectory(root.File("a"));
+        (await Tool.RunAsync("cp", "-a", pair.A.PoolDirectory, root.File("a"))).EnsureSuccess();
+        // A clone of the block device would keep the disk's inode, and need no consent.
+        await File.WriteAllTextAsync(root.File($"a/pool/{uid}/accept-disk"), uid);
+
+        await using AgentUnderTest clone = await pair.StartAgentAsync("a", root);
+
+        (await clone.WaitForExitAsync()).ShouldBe(1);
+        clone.Log.ShouldContain("opened as Primary");
+        (await pair.Record("cloned", uid).ReadAsync(CancellationToken.None)).ShouldBe(before);
+    }
+
+    [Fact]
     public async Task An_agent_on_new_disks_takes_the_lease_after_the_former_agent_stops_renewing_it()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
