@@ -79,6 +79,11 @@ internal sealed class Volume : IAsyncDisposable
         async () => await StatusAsync(field) is var now && now == value ? null : now,
         within);
 
+    public async Task<string[]> EventReasonsAsync() =>
+        (await cluster.Kubectl.OutputAsync(
+            "get", "events", "--field-selector", $"involvedObject.uid={Uid}", "-o", "jsonpath={.items[*].reason}"))
+        .Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+
     public Task AnnotateAsync(string annotation, string value) =>
         cluster.Kubectl.OutputAsync("annotate", "--overwrite", "rvol", Name, $"colo.dev/{annotation}={value}");
 

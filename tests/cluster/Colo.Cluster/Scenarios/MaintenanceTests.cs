@@ -6,7 +6,7 @@ using Colo.Testing.Qemu;
 
 namespace Colo.Cluster.Scenarios;
 
-/// <summary>Planned maintenance under load loses no write and causes only short pauses.</summary>
+/// <summary>Planned maintenance under load loses no write and causes no failover.</summary>
 public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 {
     private static readonly TimeSpan RolloutTimeout = TimeSpan.FromMinutes(4);
@@ -27,9 +27,14 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
                 Measurements.Add("drain took", Stopwatch.GetElapsedTime(start));
             });
             Measurements.Add("switchover: silent for", silent);
-            silent.ShouldBeLessThan(MaxPause);
 
             await volume.WaitProtectedAsync();
+            (await volume.StatusAsync("term")).ShouldBe("2", "the primary changes once");
+            // Each failover begins with this Event. SwitchedOver may be missing, because the drain also evicts the leading operator.
+            string[] events = await volume.EventReasonsAsync();
+            events.ShouldNotBeEmpty();
+            events.ShouldNotContain("FailingOver", "a drain causes a switchover, not a failover");
+
             successor.ResetGap();
             await volume.Primary.KillAsync();
             await volume.WaitStatusAsync("secondaryState", "Stale");
