@@ -1,4 +1,5 @@
 using Colo.Agent.Options;
+using Colo.Contracts;
 using Colo.Hosting;
 using k8s;
 using k8s.Exceptions;
@@ -10,9 +11,9 @@ public sealed class ClusterAccess : IDisposable
 {
     private const string NamespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 
-    private readonly k8s.Kubernetes? client;
+    private readonly IKubernetes? client;
 
-    private ClusterAccess(k8s.Kubernetes? client, string @namespace, TimeSpan requestTimeout) =>
+    private ClusterAccess(IKubernetes? client, string @namespace, TimeSpan requestTimeout) =>
         (this.client, Namespace, RequestTimeout) = (client, @namespace, requestTimeout);
 
     public bool IsEnabled => client is not null;
@@ -29,15 +30,15 @@ public sealed class ClusterAccess : IDisposable
         TimeSpan timeout = options.Limits.KubernetesTimeout;
         bool isWanted = options.Kubernetes == "true"
             || (options.Kubernetes == "auto" && (options.Kubeconfig.Length > 0 || KubernetesClientConfiguration.IsInCluster()));
-        if (!isWanted)
-        {
-            return new(null, "", timeout);
-        }
+        return isWanted ? Connect(options, timeout) : new(null, "", timeout);
+    }
 
+    private static ClusterAccess Connect(AgentOptions options, TimeSpan timeout)
+    {
         try
         {
             KubernetesClientConfiguration configuration = options.Kubeconfig.Length > 0
-                ? KubernetesClientConfiguration.BuildConfigFromConfigFile(options.Kubeconfig)
+                ? Kubeconfig.Load(options.Kubeconfig)
                 : KubernetesClientConfiguration.InClusterConfig();
 
             // With HTTP/2, all requests would wait until the one dead connection is detected. With HTTP/1.1, a request that times out
@@ -48,7 +49,7 @@ public sealed class ClusterAccess : IDisposable
                 : options.Kubeconfig.Length == 0 && File.Exists(NamespaceFile) ? File.ReadAllText(NamespaceFile).Trim()
                 : configuration.Namespace is { Length: > 0 } own ? own
                 : "default";
-            return new(new(configuration), @namespace, timeout);
+            return new(new k8s.Kubernetes(configuration), @namespace, timeout);
         }
         catch (Exception e) when (e is KubeConfigException or KubernetesClientException or InvalidOperationException or FormatException
             or System.Security.Cryptography.CryptographicException or YamlDotNet.Core.YamlException)

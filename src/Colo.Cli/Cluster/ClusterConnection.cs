@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s;
 using k8s.Exceptions;
@@ -55,19 +56,18 @@ internal sealed class ClusterConnection : IDisposable
         string? several = Environment.GetEnvironmentVariable("KUBECONFIG");
         if (kubeconfig is null && !string.IsNullOrEmpty(several))
         {
-            FileInfo[] files = [.. several.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries).Where(File.Exists)
-                .Select(f => new FileInfo(f))];
+            string[] files = [.. several.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries).Where(File.Exists)];
             return files.Length == 0
                 ? throw new FileNotFoundException($"$KUBECONFIG names {several}, which does not exist")
                 : files.Length == 1
-                    ? KubernetesClientConfiguration.BuildConfigFromConfigFile(files[0], context)
+                    ? Kubeconfig.Load(files[0], context)
                     : KubernetesClientConfiguration.BuildConfigFromConfigObject(Merged(files), context);
         }
 
         string path = kubeconfig ?? KubernetesClientConfiguration.KubeConfigDefaultLocation;
         if (File.Exists(path))
         {
-            return KubernetesClientConfiguration.BuildConfigFromConfigFile(path, context);
+            return Kubeconfig.Load(path, context);
         }
 
         return kubeconfig is null && context is null && KubernetesClientConfiguration.IsInCluster()
@@ -76,9 +76,9 @@ internal sealed class ClusterConnection : IDisposable
     }
 
     /// <summary>The first file that defines a cluster, user or context wins.</summary>
-    private static K8SConfiguration Merged(FileInfo[] files)
+    private static K8SConfiguration Merged(string[] files)
     {
-        K8SConfiguration[] each = [.. files.Select(f => KubernetesClientConfiguration.LoadKubeConfig(f))];
+        K8SConfiguration[] each = [.. files.Select(Kubeconfig.Parse)];
         return new K8SConfiguration
         {
             CurrentContext = each.Select(c => c.CurrentContext).FirstOrDefault(c => !string.IsNullOrEmpty(c)),

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -23,7 +24,7 @@ internal sealed class LeaderElection : IDisposable
             return;
         }
 
-        api = KubernetesConnection.Open(KubernetesConnection.FindConfiguration(options.Kubeconfig));
+        api = KubernetesConnection.Open(Kubeconfig.Find(options.Kubeconfig));
         TimeSpan retry = options.LeaderLease / 6;
         TimeSpan together = Together(retry);
         LeaderElectionOptions election = new()

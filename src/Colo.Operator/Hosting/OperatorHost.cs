@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Control;
 using Colo.Hosting;
 using Colo.Kubernetes;
@@ -51,7 +52,7 @@ public static class OperatorHost
 
     private static void AddCluster(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(KubernetesConnection.FindConfiguration(options.Kubeconfig)));
+        services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(Kubeconfig.Find(options.Kubeconfig)));
         services.AddSingleton(s => new WorkQueue(
             "replicatedvolume", new WorkQueueOptions { MaxDelay = TimeSpan.FromSeconds(10) }, s.GetRequiredService<TimeProvider>()));
         services.AddSingleton<ClusterWatch>();

@@ -124,7 +124,7 @@ public abstract class StatusTests(CrdFixture crd)
     {
         ObjectKey key = new(await NewVolumeAsync(), "disk");
         FakeTimeProvider time = new();
-        using k8s.Kubernetes api = KubernetesConnection.Open(KubernetesConnection.FindConfiguration(crd.Server.AdminKubeconfig));
+        using k8s.Kubernetes api = KubernetesConnection.Open(Kubeconfig.Find(crd.Server.AdminKubeconfig));
         ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type);
 
         // A Pending status needs no agents, and causes no Events or metrics.

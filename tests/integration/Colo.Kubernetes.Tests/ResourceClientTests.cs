@@ -1,4 +1,5 @@
 using System.Net;
+using Colo.Contracts;
 using Colo.Kubernetes.Tests.Kit;
 using Colo.Testing.Kube;
 using k8s.Models;
@@ -40,7 +41,7 @@ public sealed class ResourceClientTests(KubeApiServerFixture kube) : IDisposable
     public async Task A_request_without_permission_is_forbidden()
     {
         string kubeconfig = await kube.Server.KubeconfigForUserAsync("nobody-in-particular");
-        using k8s.Kubernetes stranger = KubernetesConnection.Open(KubernetesConnection.FindConfiguration(kubeconfig));
+        using k8s.Kubernetes stranger = KubernetesConnection.Open(Kubeconfig.Find(kubeconfig));
         ApiException refused = await Should.ThrowAsync<ApiException>(
             () => Cluster.ConfigMaps(stranger).GetAsync(new ObjectKey("default", "one"), default));
         refused.Kind.ShouldBe(ApiErrorKind.Forbidden);

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Testing.Kube;
 using k8s;
 using k8s.Models;
@@ -13,7 +14,7 @@ internal static class Cluster
 
     public static k8s.Kubernetes Connect(KubeApiServer server, Uri? through = null)
     {
-        KubernetesClientConfiguration configuration = KubernetesConnection.FindConfiguration(server.AdminKubeconfig);
+        KubernetesClientConfiguration configuration = Kubeconfig.Find(server.AdminKubeconfig);
         configuration.Host = through?.ToString() ?? configuration.Host;
         return KubernetesConnection.Open(configuration);
     }

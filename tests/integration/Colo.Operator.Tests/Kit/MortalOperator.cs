@@ -32,7 +32,7 @@ internal sealed class MortalOperator : IAsyncDisposable
         WebApplication app = OperatorHost.Build(OperatorOptions.Command().Read(arguments), services =>
         {
             services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(
-                KubernetesConnection.FindConfiguration(cluster.OperatorKubeconfig), new MortalHandler(mortality)));
+                Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality)));
             services.AddSingleton<IAgents>(s => new MortalAgents(s.GetRequiredService<AgentWatcher>(), mortality));
         });
         await app.StartAsync();
