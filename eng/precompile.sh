@@ -1,41 +1,56 @@
 #!/usr/bin/env bash
-# Replaces the assemblies of the built agent, operator and coloctl with ReadyToRun versions. The tests start these programs hundreds of
-# times, and each start would compile the same methods again. The next build restores the plain assemblies.
+# Builds artifacts/runtime: a copy of the .NET runtime in which the framework, the packages and the product are one ReadyToRun image.
+# Programs use it if DOTNET_ROOT names it. The tests start about a thousand processes, and each would compile the same methods again.
+# Separate images save much less, because generic code that spans assemblies, such as every async method, fits in none of them.
 #
-# Results are cached by content in ~/.cache/colo-operator/precompiled. The runtime checks code that was inlined from another assembly,
-# so an entry stays valid if only its dependencies change.
+#   eng/precompile.sh           builds it, unless it matches the built programs
+#   eng/precompile.sh --check   only succeeds if it matches
 set -euo pipefail
+shopt -s extglob
 cd "$(dirname "$0")/.."
-
-readonly cache=${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/precompiled
-compiler=$(dotnet msbuild eng/crossgen -restore -t:FindCompiler -getProperty:Compiler -p:NuGetAudit=false)
 
 framework() { dotnet --list-runtimes | sed -nE "s|^$1 (10\.[^ ]+) \[(.*)\]|\2/\1|p" | tail -n 1; }
 
-entry_of() { echo "$cache/$(cat - "$1" <<<"$compiler" | sha1sum | cut -d ' ' -f 1)"; }
+core=$(framework Microsoft.NETCore.App)
+web=$(framework Microsoft.AspNetCore.App)
+readonly core web installed=${core%/shared/*} runtime=artifacts/runtime bin=bin/${CONFIGURATION:-Release}/net10.0
 
-precompile() {
-  local assembly=$1 entry
-  entry=$(entry_of "$assembly")
-  # A link marks an assembly that is itself a result.
-  [[ ! -L $entry ]] || return 0
-  if [[ ! -f $entry ]]; then
-    "$compiler" "$assembly" -o "$entry.$$" -O --opt-cross-module '*' --non-local-generics-module '*' -r "${assembly%/*}/*.dll" \
-      -r "$(framework Microsoft.NETCore.App)/*.dll" -r "$(framework Microsoft.AspNetCore.App)/*.dll" >/dev/null
-    ln -sf "$entry" "$(entry_of "$entry.$$")"
-    mv "$entry.$$" "$entry"
-  fi
-  touch "$entry"
-  cp "$entry" "$assembly.new"
-  # A new time would make the next build compile the projects that refer to it.
-  touch -r "$assembly" "$assembly.new"
-  mv "$assembly.new" "$assembly"
+# The assemblies that the programs load. One that is missing here still works, but starts slower. The first of each name counts.
+list_assemblies() {
+  # KubernetesClient takes minutes to compile, and the programs use little of it.
+  printf '%s\n' src/Colo.{Agent,Operator}/"$bin"/!(KubernetesClient).dll src/Colo.Cli/"$bin"/!(KubernetesClient|Microsoft.*).dll \
+    "$core"/System.{Private.{CoreLib,Uri},Collections{,.Concurrent},ComponentModel,Console,Diagnostics.Process,Formats.Asn1}.dll \
+    "$core"/System.{IO.Pipelines,Linq,Memory,Net.{Http,NameResolution,Primitives,Security,Sockets},Runtime{,.InteropServices}}.dll \
+    "$core"/System.{Security.Cryptography,Text.{Encodings.Web,Json,RegularExpressions},Threading{,.Channels}}.dll \
+    "$web"/Microsoft.AspNetCore{,.{Connections,Hosting,Routing}*,.Http{,.Abstractions,.Features},.Server.Kestrel{,.Core,*Sockets}}.dll \
+    "$web"/Microsoft.Extensions.{Configuration,{DependencyInjection,Diagnostics,Hosting,Options}*}.dll \
+    "$web"/Microsoft.Extensions.{Features,Logging{,.Configuration,.Console},ObjectPool,Primitives}.dll |
+    awk -F / '!seen[$NF]++'
 }
 
-mkdir -p "$cache"
-for assembly in src/Colo.{Agent,Operator,Cli}/bin/"${CONFIGURATION:-Release}"/net10.0/*.dll; do
-  # It takes minutes to compile, and the programs use little of it.
-  [[ $assembly == */KubernetesClient.dll ]] || precompile "$assembly"
-done
-find "$cache" \( -type f -mtime +7 -o -xtype l -mtime +7 \) -delete
+mapfile -t assemblies < <(list_assemblies)
+stamp=$(cat eng/precompile.sh "${assemblies[@]}" src/Colo.Operator/"$bin"/KubernetesClient.dll | sha1sum)
+[[ $(cat "$runtime/stamp" 2>/dev/null) != "$stamp" ]] || exit 0
+[[ ${1:-} != --check ]] || exit 1
+
+echo "precompiling the programs"
+compiler=$(dotnet msbuild eng/crossgen -restore -t:FindCompiler -getProperty:Compiler -p:NuGetAudit=false)
+rm -rf "$runtime"
+mkdir -p "$runtime"/{input,shared/Microsoft.{NETCore,AspNetCore}.App}
+for folder in "$installed/host" "$core" "$web"; do cp -rL "$folder" "$runtime${folder#"$installed"}"; done
+cp "${assemblies[@]}" "$runtime/input"
+readonly target=$runtime${core#"$installed"}
+"$compiler" "$runtime"/input/*.dll -o "$target/colo.r2r.dll" -O --composite --inputbubble --instruction-set native \
+  --type-validation SkipTypeValidation -r "src/Colo.Operator/$bin/*.dll" -r "$core/*.dll" -r "$web/*.dll" >/dev/null
+rm -r "$runtime/input"
+
+# .NET prefers the framework's assembly to a program's own copy if the framework declares a higher version.
+jq '(.targets[][] | select(.runtime) | .runtime) +=
+      ($ARGS.positional | map({key: ., value: {assemblyVersion: "999.0.0.0", fileVersion: "999.0.0.0"}}) | from_entries)' \
+  --args "${assemblies[@]##*/}" <"$core/Microsoft.NETCore.App.deps.json" >"$target/Microsoft.NETCore.App.deps.json"
+# Generating code for regular expressions and reflection does not pay off in a process that lives for seconds.
+jq '.runtimeOptions.configProperties += {"System.Runtime.CompilerServices.RuntimeFeature.IsDynamicCodeSupported": false,
+      "System.Diagnostics.Tracing.EventSource.IsSupported": false}' \
+  "$core/Microsoft.NETCore.App.runtimeconfig.json" >"$target/Microsoft.NETCore.App.runtimeconfig.json"
+echo "$stamp" >"$runtime/stamp"
 echo "precompiled the programs in $SECONDS s"

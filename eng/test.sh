@@ -12,8 +12,8 @@ filter=${FILTER:-}
 results=artifacts/test
 # The tests start about a thousand processes that live for seconds. These settings save the CPU time that their runtimes would spend
 # on optimizing code, on spinning in idle threads and on collecting garbage. The cluster scenarios run with the defaults.
-export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x400 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
-export GOGC=400
+export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x4000 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+export DOTNET_EnableDiagnostics=0 GOGC=400
 # Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
 limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # Limits for all projects together and for all repeats together.
@@ -105,10 +105,13 @@ main() {
     eng/kube.sh >/dev/null
     eng/crdserver/build.sh >/dev/null
   fi
-  # A filtered run skips precompiling, which would take longer than its tests.
-  [[ -n $filter ]] || eng/precompile.sh || echo "the programs could not be precompiled, so the tests will take longer"
+  # A run of selected tests does not precompile, which would take longer than it saves.
+  [[ ${TESTS:-faults}$filter != faults ]] || eng/precompile.sh || echo "precompiling failed, so the tests will take longer"
+  if eng/precompile.sh --check; then export DOTNET_ROOT=$PWD/artifacts/runtime; fi
   # The tests bring their own authorities. Each process that uses TLS would parse the machine's.
   export SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent
+  # Idle threads of the API server and etcd would spin. This comes late, because it would slow down compiling them.
+  export GOMAXPROCS=1
   SECONDS=0
   for name in "${names[@]}"; do
     if [[ $running -ge $jobs ]]; then
