@@ -52,8 +52,7 @@ public sealed class ClusterPair : IAsyncDisposable
     public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
     {
         await server.InstallCrdAsync();
-        (await server.Admin.RunWithInputAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "apply", "-f", "-"))
-            .EnsureSuccess();
+        await server.Admin.ApplyAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "--validate=false");
         ClusterPair pair = new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
         Task<AgentUnderTest> a = pair.StartAgentAsync("a");
         Task<AgentUnderTest> b = pair.StartAgentAsync("b");

@@ -102,9 +102,9 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         await Eventually.TrueAsync(
             async () =>
             {
-                ToolResult found = await pair.Server.Admin.RunAsync(
-                    "get", "lease", "-n", pair.Namespace, "colo-agent-" + node, "-o", "json");
-                lease = found.ExitCode == 0 ? JsonNode.Parse(found.Output) : null;
+                KubeAnswer found = await pair.Server.SendAsync(
+                    HttpMethod.Get, $"/apis/coordination.k8s.io/v1/namespaces/{pair.Namespace}/leases/colo-agent-{node}");
+                lease = found.IsSuccess ? found.Body : null;
                 return lease is not null;
             },
             $"the lease of {node}");

@@ -80,7 +80,7 @@ public sealed class WrittenByQemuTests : IDisposable
     }
 
     [Theory]
-    [InlineData("encrypt.format=luks,encrypt.key-secret=s", "encrypted")]
+    [InlineData("encrypt.format=luks,encrypt.iter-time=10,encrypt.key-secret=s", "encrypted")]
     [InlineData("encrypt.format=aes,encrypt.key-secret=s", "encrypted")]
     [InlineData("data_file=data.raw", "data in another file")]
     public async Task Encrypted_images_and_images_with_their_data_elsewhere_are_refused_by_name(string options, string says)

@@ -35,7 +35,7 @@ internal sealed class EtcdServer : IAsyncDisposable
                     "--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer, "--initial-cluster=test=" + peer,
                     "--log-level=warn",
                     // A single member elects itself, which would otherwise take up to a second.
-                    "--heartbeat-interval=20", "--election-timeout=100",
+                    "--heartbeat-interval=100", "--election-timeout=500",
                 ]);
             HttpClient http = new() { BaseAddress = new Uri(client) };
             if (await process.WaitUntilAsync(() => IsHealthyAsync(http)))

@@ -20,7 +20,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     /// <summary>A port that was free a moment ago may be taken by another test's server before ours has it.</summary>
     private const int PortAttempts = 5;
 
-    private readonly TempDirectory directory = new();
+    private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly KubeCertificates certificates = new();
     private readonly IPAddress bind;
     private readonly IReadOnlyList<string> extraArguments;

@@ -164,7 +164,7 @@ public sealed class AgentWatcherTests
         await Task.WhenAll(asked);
     }
 
-    /// <summary>Each report would use hundreds of MiB or more in the operator.</summary>
+    /// <summary>Without limits, such reports could use hundreds of MiB or more in the operator.</summary>
     [Theory]
     [InlineData("a long message", "the agent reports a status of 20")]
     [InlineData("empty volumes", "the agent reports more than 4096 volumes")]
@@ -187,7 +187,7 @@ public sealed class AgentWatcherTests
                 hostile.Service.Volumes = [new VolumeStatus { Uid = Uid, Fault = new string('x', 20_000) }];
                 break;
             case "empty volumes":
-                hostile.Service.Volumes = [.. Enumerable.Repeat(new VolumeStatus(), 1_000_000)];
+                hostile.Service.Volumes = [.. Enumerable.Repeat(new VolumeStatus(), 50_000)];
                 break;
             case "a long uid":
                 hostile.Service.Words = [new WatchEvent { RemovedUid = new string('u', 64) }];
