@@ -138,13 +138,15 @@ public sealed class LeaderElectionService
             try
             {
                 await Task.Delay(pause, time, stop);
-                if (Remaining <= TimeSpan.Zero)
+                TimeSpan remaining = Remaining;
+                if (remaining <= TimeSpan.Zero)
                 {
                     return $"not renewed within {options.RenewDeadline}";
                 }
 
                 // WaitAsync enforces the deadline even if the transport ignores the token.
-                if (await candidate.RenewAsync(Remaining, stop).WaitAsync(Remaining, time, stop) is { } takenBy)
+                Task<string?> renewal = candidate.RenewAsync(remaining, stop);
+                if (await renewal.WaitAsync(TimeSpan.FromTicks(Math.Max(0, Remaining.Ticks)), time, stop) is { } takenBy)
                 {
                     return $"{takenBy} holds it";
                 }
