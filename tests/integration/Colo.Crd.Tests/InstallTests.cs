@@ -34,7 +34,7 @@ public abstract class InstallTests(CrdFixture crd)
     [InlineData("rvol.spec", "cannot be changed by this version")]
     [InlineData("rvol.spec.size", "a multiple of 4Ki")]
     [InlineData("rvol.spec.failover.heartbeatTimeout", "before a failover starts. This field must be from 500ms to 5m")]
-    [InlineData("rvol.spec.mode", "MicroCheckpoint: VM state is saved")]
+    [InlineData("rvol.spec.mode", "MicroCheckpoint: You save VM state")]
     [InlineData("rvol.status.conditions.reason", "Machine-readable reason")]
     [InlineData("rvol.status.replicas", "True if the replica holds every acknowledged write")]
     public async Task Explain_shows_the_doc_comments(string field, string says)
