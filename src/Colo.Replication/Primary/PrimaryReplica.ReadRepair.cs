@@ -173,6 +173,12 @@ public sealed partial class PrimaryReplica
     private async Task<bool> TryMakeEqualAsync(IReplicationLink remote, BlockRange piece, Memory<byte> buffer)
     {
         BlockStatus read = await remote.ReadAsync(piece.Offset, buffer);
+        if (read != BlockStatus.Ok)
+        {
+            // A secondary that cannot deliver the content is no better than this disk, and must not cause a switchover.
+            Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
+        }
+
         if (read != BlockStatus.IoError || MayMissWrites || remote != CompleteSecondary)
         {
             return read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);

@@ -199,6 +199,14 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_connection_that_sends_nothing_is_closed()
+    {
+        Socket silent = await ConnectAsync(PortOf(agent.MetricsAddress));
+
+        await Eventually.TrueAsync(() => IsClosed(silent), "it is closed");
+    }
+
+    [Fact]
     public async Task An_oversized_request_is_refused()
     {
         RpcException refused = await Should.ThrowAsync<RpcException>(

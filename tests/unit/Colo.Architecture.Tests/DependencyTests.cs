@@ -55,6 +55,15 @@ public sealed class DependencyTests
     }
 
     [Fact]
+    public async Task A_restore_audits_direct_and_indirect_packages()
+    {
+        Testing.ToolResult settings = await Testing.Tool.RunAsync(
+            "dotnet", "msbuild", Repository.Projects["Colo.Agent"], "-getProperty:NuGetAudit,NuGetAuditMode");
+
+        settings.EnsureSuccess().ShouldMatch("\"NuGetAudit\": \"true\",\\s+\"NuGetAuditMode\": \"all\"");
+    }
+
+    [Fact]
     public void The_dependency_search_matches_exact_names()
     {
         PredicateList types = Types.InAssembly(Repository.Assembly("Colo.Linux")).That().HaveDependencyOn("Colo.Blocks");

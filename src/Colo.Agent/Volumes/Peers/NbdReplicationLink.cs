@@ -22,6 +22,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
     private readonly TaskCompletionSource<string> lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? checkpointFailure;
     private LineageReport? lineage;
+    private bool hasNoLineage;
 
     private NbdReplicationLink(
         NbdClientDevice device, string peerNode, QmpSecondary? qmp,
@@ -90,7 +91,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 
     public async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
-        if (connectWithSuffix is null || lineage is not null)
+        if (connectWithSuffix is null || lineage is not null || hasNoLineage)
         {
             return lineage;
         }
@@ -102,7 +103,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
         catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
         {
-            // An older agent.
+            // An older agent. Do not ask again: the next call runs under a lock, and a slow peer would keep the primary from degrading.
+            hasNoLineage = true;
             return null;
         }
         catch (NbdClientException e)
