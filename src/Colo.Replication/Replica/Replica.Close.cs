@@ -11,7 +11,7 @@ public sealed partial class Replica
         async () =>
         {
             RequireTerm(term, mayRaise: true);
-            await CloseLockedAsync("released", Drain);
+            await CloseLockedAsync("released", Drain, isSwitchover: true);
             if (metadata.Known is not null)
             {
                 await metadata.UpdateAsync(known => known with { Released = true, HighestTerm = Math.Max(known.HighestTerm, term) });
@@ -66,10 +66,10 @@ public sealed partial class Replica
     }
 
     /// <summary>Closes the open role. The state is marked as clean only if the role drained and flushed.</summary>
-    private async Task CloseLockedAsync(string why, TimeSpan drain)
+    private async Task CloseLockedAsync(string why, TimeSpan drain, bool isSwitchover = false)
     {
         PrimaryRole? closed = primary;
-        bool? clean = closed is not null ? await closed.CloseAsync(drain)
+        bool? clean = closed is not null ? await closed.CloseAsync(drain, isSwitchover)
             : secondary is { } target ? await target.CloseAsync(drain)
             : null;
 

@@ -77,7 +77,8 @@ internal sealed class ArbiterClient(
                         record = initialized;
                     }
 
-                    Remember(record);
+                    // A later edit is left to PollAsync, which acts on it.
+                    Remember(IsOurs(record) ? current ?? record : record);
                     return IsOurs(record) ? RecordOutcome.Recorded : RecordOutcome.Superseded;
                 }
 

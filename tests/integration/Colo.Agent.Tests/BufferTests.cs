@@ -63,6 +63,18 @@ public sealed class BufferTests
     }
 
     [Fact]
+    public async Task The_last_checkpoint_of_a_released_primary_has_every_write()
+    {
+        await using AgentPair pair = await StartAsync();
+        string uid = await pair.CreateAsync("released", RecoveryPoint.LastCheckpoint);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+
+        await pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) });
+
+        await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0x11, "0", "64k");
+    }
+
+    [Fact]
     public async Task A_buffer_larger_than_the_free_memory_is_kept_on_disk()
     {
         await using AgentPair pair = await StartAsync();

@@ -264,7 +264,7 @@ public sealed class PrimaryRole
     /// Drains the guest, flushes both copies and closes. Returns true if no request was cut off and this disk has every write. Otherwise
     /// the activity log is kept, and the next primary copies its extents to this disk.
     /// </summary>
-    public async Task<bool> CloseAsync(TimeSpan drain)
+    public async Task<bool> CloseAsync(TimeSpan drain, bool isSwitchover)
     {
         await closing.CancelAsync();
         await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -275,11 +275,30 @@ public sealed class PrimaryRole
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
         bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
+        if (isSwitchover && flushed && !metadata.Current.Spec.WithoutCheckpoints)
+        {
+            await TryLastCheckpointAsync(drain);
+        }
+
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();
         await storage.DisposeAsync();
         closing.Dispose();
         return drained && flushed && HasAllContent;
+    }
+
+    /// <summary>An interrupted switchover may end as a failover to the last checkpoint. That one must contain every write.</summary>
+    private async Task TryLastCheckpointAsync(TimeSpan limit)
+    {
+        using CancellationTokenSource timeout = new(limit, environment.Time);
+        try
+        {
+            await replica.CheckpointAsync(term, timeout.Token);
+        }
+        catch (Exception e) when (e is ReplicationException or OperationCanceledException)
+        {
+            log.CheckpointFailed(uid, term.Value, e.Message);
+        }
     }
 
     /// <summary>Fails if a secondary is attached, because a new connection would cut the working one.</summary>
