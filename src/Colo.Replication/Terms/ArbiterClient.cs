@@ -236,7 +236,8 @@ internal sealed class ArbiterClient(
                     continue;
                 }
 
-                uncertain = false;
+                // A conflict at the same revision is an edit, which may be undone. Only an own update counts.
+                uncertain = !answer.Done && answer.Current.Revision == known.Revision;
                 Remember(answer.Current);
                 if (answer.Done)
                 {
