@@ -69,7 +69,11 @@ public sealed class AgentEnvironment(
     public async Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk)
     {
         bool isPrimary = spec.Role == Role.Primary;
-        NbdExport export = new(spec.Uid, disk) { Description = isPrimary ? $"{spec.Namespace}/{spec.Name}" : "the secondary VM's view" };
+        NbdExport export = new(spec.Uid, disk)
+        {
+            Description = isPrimary ? $"{spec.Namespace}/{spec.Name}" : "the secondary VM's view",
+            DisconnectsOnShutdown = isPrimary,
+        };
         NbdServer server =
             await listeners.ServeUnixAsync(ReplicaFiles.SocketOf(options, spec.Uid, spec.Role), export, CancellationToken.None);
         if (!isPrimary || !spec.GuestTcp)

@@ -269,7 +269,10 @@ internal sealed class NbdConnection
         negotiated = client is null ? negotiated : negotiated with { Device = client };
         using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, Abort);
         this.replies = replies;
-        TransmissionSession current = new(negotiated, replies, counters, logger, options, DetectsDisconnectLate ? Entry : null);
+        TransmissionSession current = new(negotiated, replies, counters, logger, options, DetectsDisconnectLate ? Entry : null)
+        {
+            DeviceShutDown = export.DisconnectsOnShutdown ? Abort : null,
+        };
 
         // Full fence: either Abort or BeginDrain sees the session, or the check below sees their flag. Otherwise requests that are
         // buffered in the socket could run after the abort.

@@ -37,6 +37,9 @@ public sealed class NbdExport
     /// <summary>Rejects writes with EPERM, even if the device is writable.</summary>
     public bool IsReadOnly { get; init; }
 
+    /// <summary>Closes the connection instead of replying ESHUTDOWN. QEMU retries a request only after a transport error.</summary>
+    public bool DisconnectsOnShutdown { get; init; }
+
     /// <summary>
     /// Enables colo:checkpoint. Receives the epoch that ends. Runs after all earlier requests of the connection have completed, and
     /// before any later one starts.

@@ -138,6 +138,11 @@ internal sealed partial class TransmissionSession
     private void Reply(
         in RequestHeader request, ReplyReservation reservation, List<BlockExtent>? filled, BlockStatus status, long elapsedTicks)
     {
+        if (status == BlockStatus.Shutdown)
+        {
+            DeviceShutDown?.Invoke();
+        }
+
         if (reservation.Chunk is not null)
         {
             ReplyToRead(request, reservation, status);

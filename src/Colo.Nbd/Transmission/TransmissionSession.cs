@@ -88,6 +88,9 @@ internal sealed partial class TransmissionSession
         replies.Drained = Signal;
     }
 
+    /// <summary>Called before an ESHUTDOWN reply is queued, on the thread that completed the request.</summary>
+    public Action? DeviceShutDown { get; init; }
+
     public string? Fault { get; private set; }
 
     /// <summary>Never empty after <see cref="PumpResult.NeedBytes"/>.</summary>
