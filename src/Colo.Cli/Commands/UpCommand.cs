@@ -78,14 +78,25 @@ internal static class UpCommand
     {
         BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
         layout.Create(state.Nodes, state.Pools);
-        if (loop.Pid is not null)
+        bool wasRunning = loop.Pid is not null;
+        if (wasRunning)
         {
             // The loop reads its volumes only at startup. It has no other state, so a restart is safe.
-            await loop.StopAsync(TimeSpan.FromSeconds(10), token);
+            await loop.StopAsync(TimeSpan.FromSeconds(10), CancellationToken.None);
         }
 
-        state.Save(layout);
-        await StartAgentsAsync(layout, state, binary, hasNewPool, token);
+        try
+        {
+            state.Save(layout);
+            await StartAgentsAsync(layout, state, binary, hasNewPool, token);
+        }
+        catch (Exception) when (wasRunning)
+        {
+            // The existing volumes still need their failovers.
+            StartLoop(loop, layout);
+            throw;
+        }
+
         if (foreground)
         {
             BackgroundProcess.WritePidFile(layout.ControlPid, Environment.ProcessId);
@@ -204,12 +215,13 @@ internal static class UpCommand
             await loop.RunAsync(token);
         }
 
-        File.Delete(layout.ControlPid);
         foreach (LocalAgent agent in state.Agents)
         {
             await new AgentProcess(layout, agent).StopAsync(CancellationToken.None);
         }
 
+        // Last, because another `up` starts the agents as soon as this file is gone.
+        File.Delete(layout.ControlPid);
         return ExitCode.Ok;
     }
 

@@ -58,7 +58,16 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
             throw new CommandException(ExitCode.Failed, $"{file} could not be started; see {LogFile}");
         }
 
-        WritePidFile(pidFile, pid);
+        try
+        {
+            WritePidFile(pidFile, pid);
+        }
+        catch (IOException)
+        {
+            // Without a pid file, nothing could stop it, and it would be started a second time.
+            Signal(pid, "KILL");
+            throw;
+        }
     }
 
     /// <summary>SIGTERM, and SIGKILL after <paramref name="timeout"/>.</summary>

@@ -76,11 +76,9 @@ public sealed class ControlLoop : IDisposable
     {
         lock (stateLock)
         {
-            if (state.Volumes.Single(v => v.Name == name).Intent != intent)
-            {
-                state = state with { Volumes = [.. state.Volumes.Select(v => v.Name == name ? v with { Intent = intent } : v)] };
-                state.Save(layout);
-            }
+            LocalState next = state with { Volumes = [.. state.Volumes.Select(v => v.Name == name ? v with { Intent = intent } : v)] };
+            next.Save(layout);
+            state = next;
         }
     }
 
@@ -128,13 +126,24 @@ public sealed class ControlLoop : IDisposable
             await Task.Delay(AgentCheck, time, token);
             foreach (LocalAgent agent in state.RestartAgents ? state.Agents : [])
             {
-                AgentProcess process = new(layout, agent);
-                if (process.Pid is null)
-                {
-                    await log.WriteLineAsync($"{time.GetUtcNow():O} the agent of {agent.Node} has exited; restarting it");
-                    process.Start(AgentBinary.Find(), state.Pools);
-                }
+                RestartIfExited(new AgentProcess(layout, agent));
             }
+        }
+    }
+
+    private void RestartIfExited(AgentProcess process)
+    {
+        try
+        {
+            if (process.Pid is null)
+            {
+                log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} has exited; restarting it");
+                process.Start(AgentBinary.Find(), state.Pools);
+            }
+        }
+        catch (IOException e)
+        {
+            log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} could not be restarted: {e.Message}");
         }
     }
 }

@@ -15,7 +15,7 @@ public sealed class LocalLayout
 
     public LocalLayout(string directory)
     {
-        Root = Path.GetFullPath(directory);
+        Root = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
         string mark = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Root)))[..8];
         string own = Path.Combine(Root, "run");
         Run = own.Length <= LongestRunDirectory ? own : ShortDirectory(mark);

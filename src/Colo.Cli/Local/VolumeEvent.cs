@@ -45,7 +45,6 @@ public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter lo
             }
         }
 
-        log.WriteLine($"{time.GetUtcNow():O} {volume} {kind}: {message}");
-        log.Flush();
+        log.TryWriteLine($"{time.GetUtcNow():O} {volume} {kind}: {message}");
     }
 }

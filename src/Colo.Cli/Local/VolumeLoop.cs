@@ -19,6 +19,7 @@ public sealed class VolumeLoop
     private LocalVolume volume;
     private VolumeRecord? lastRecord;
     private Pending? pending;
+    private bool needsSave;
 
     public VolumeLoop(
         LocalLayout layout, LocalVolume volume, IAgents agents, Action<VolumeIntent> saveIntent, TimeProvider time, TextWriter log)
@@ -46,8 +47,17 @@ public sealed class VolumeLoop
     {
         while (!token.IsCancellationRequested)
         {
-            VolumeOutcome outcome = await ReconcileAsync(token);
-            if (!outcome.Worked)
+            bool worked = false;
+            try
+            {
+                worked = (await ReconcileAsync(token)).Worked;
+            }
+            catch (IOException e)
+            {
+                Events.Add("ReconcileFailed", e.Message);
+            }
+
+            if (!worked)
             {
                 await wake.WaitAsync(Pause, token);
             }
@@ -69,9 +79,15 @@ public sealed class VolumeLoop
                 return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
 
+            next = isForced ? next with { SwitchOverTo = null } : next;
+            if (TrySave(next) is { } fault)
+            {
+                return new RequestOutcome(false, $"the request could not be saved: {fault}");
+            }
+
             pending?.Answer.TrySetResult(new RequestOutcome(false, "a forced failover replaced this request"));
             pending = new Pending(verb, answer);
-            SetIntent(isForced ? next with { SwitchOverTo = null } : next);
+            volume = volume with { Intent = next };
         }
 
         wake.Release();
@@ -81,6 +97,7 @@ public sealed class VolumeLoop
     /// <summary>The same steps as in the operator's VolumeWorker. A local volume has no finalizers.</summary>
     internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
+        RetrySave();
         ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name) };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
         request = request with { Intent = DropExpired(request.Intent, seen.Record) };
@@ -122,7 +139,14 @@ public sealed class VolumeLoop
         if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary
             && VolumeStatusBuilder.GuestOf(primary) is { } guest)
         {
-            GuestLink.Point(layout.GuestSocket(Name), guest.Socket);
+            try
+            {
+                GuestLink.Point(layout.GuestSocket(Name), guest.Socket);
+            }
+            catch (IOException e)
+            {
+                Events.Add("GuestLinkFailed", e.Message); // the next reconcile retries
+            }
         }
 
         foreach (ReconcileEvent happened in events)
@@ -163,12 +187,41 @@ public sealed class VolumeLoop
         }
     }
 
+    /// <summary>For a request that has ended. It must not run again, even if the save fails.</summary>
     private void SetIntent(VolumeIntent intent)
     {
         lock (requestLock)
         {
             volume = volume with { Intent = intent };
+            TrySave(intent);
+        }
+    }
+
+    private void RetrySave()
+    {
+        lock (requestLock)
+        {
+            if (needsSave)
+            {
+                TrySave(volume.Intent);
+            }
+        }
+    }
+
+    /// <returns>The error, or null. After an error, the file may hold the old or the new intent.</returns>
+    private string? TrySave(VolumeIntent intent)
+    {
+        try
+        {
             saveIntent(intent);
+            needsSave = false;
+            return null;
+        }
+        catch (IOException e)
+        {
+            needsSave = true;
+            Events.Add("SaveFailed", e.Message);
+            return e.Message;
         }
     }
 

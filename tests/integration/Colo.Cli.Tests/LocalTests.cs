@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using System.Text.Json.Nodes;
+using Colo.Cli.Local;
 using Colo.Contracts;
 using Colo.Contracts.Yaml;
 using Colo.Testing;
@@ -26,6 +28,75 @@ public sealed class LocalTests
         (await local.LocalAsync("checkpoint")).EnsureSuccess();
         await ReplicasShouldBeEqualAsync(local);
     }
+
+    [Fact]
+    public async Task A_reconnecting_guest_gets_no_error_from_a_requested_failover()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        JsonNode volume = await local.VolumeAsync();
+        string image = $"driver=nbd,server.type=unix,server.path={volume["status"]!["endpoint"]!["unix"]},"
+            + $"export={volume["metadata"]!["uid"]},reconnect-delay=60";
+        using Process guest = Process.Start(new ProcessStartInfo("qemu-io", ["--image-opts", image])
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            UseShellExecute = false,
+        })!;
+        await using StreamWriter commands = guest.StandardInput;
+        await WriteAsync(1);
+
+        Task<ToolResult> failover = local.LocalAsync("failover");
+        while (!failover.IsCompleted)
+        {
+            await WriteAsync(2);
+        }
+
+        (await failover).EnsureSuccess();
+        await WriteAsync(3);
+        await local.WaitAsync("--serving", "--primary", "node-b");
+        await local.ShouldReadAsync(3, "0", "4k");
+
+        async Task WriteAsync(int pattern)
+        {
+            await commands.WriteLineAsync($"write -P {pattern} 0 4k");
+            (await guest.StandardOutput.ReadLineAsync()).ShouldNotBeNull().ShouldContain("wrote 4096/4096");
+            await guest.StandardOutput.ReadLineAsync(); // the timing
+        }
+    }
+
+    [Fact]
+    public async Task An_up_that_cannot_save_leaves_a_control_loop_running()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        DirectoryInfo obstacle = Directory.CreateDirectory(new LocalLayout(local.State).State + ".new");
+
+        (await local.LocalAsync("up")).ExitCode.ShouldNotBe(0);
+
+        obstacle.Delete();
+        await local.WaitAsync("--for", "Protected");
+    }
+
+    [Fact]
+    public async Task An_up_takes_over_from_one_in_the_foreground()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        LocalLayout layout = new(local.State);
+        await new BackgroundProcess(layout.ControlPid, layout.ControlLog).StopAsync(TimeSpan.FromSeconds(10), CancellationToken.None);
+        Task<ToolResult> foreground = local.LocalAsync("up", "--foreground");
+        await Eventually.TrueAsync(() => File.Exists(layout.ControlSocket), "the loop runs in the foreground");
+
+        (await local.LocalAsync("up")).EnsureSuccess();
+
+        await foreground;
+        await local.WriteAsync(1, "0", "4k");
+    }
+
+    [Fact]
+    public void A_trailing_slash_names_the_same_installation() =>
+        new LocalLayout("/srv/colo//").ShouldBeEquivalentTo(new LocalLayout("/srv/colo"));
 
     [Fact]
     public async Task Another_size_is_refused_and_the_volume_stays_up()

@@ -14,6 +14,7 @@ public sealed class VolumeLoopTests : IDisposable
     private readonly VolumeRecordFile records;
     private readonly VolumeLoop loop;
     private VolumeIntent saved = VolumeIntent.None;
+    private bool isFull;
 
     public VolumeLoopTests()
     {
@@ -25,7 +26,7 @@ public sealed class VolumeLoopTests : IDisposable
             Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
         };
         PolledAgents agents = new(new Dictionary<string, AgentConnection>(), time);
-        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, intent => saved = intent, time, TextWriter.Null);
+        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, Save, time, new FullLog());
     }
 
     public void Dispose() => directory.Dispose();
@@ -64,6 +65,23 @@ public sealed class VolumeLoopTests : IDisposable
         (await forced).Message.ShouldContain("the current term is 1");
     }
 
+    [Fact]
+    public async Task On_a_full_file_system_a_new_request_is_refused_and_an_ended_one_is_saved_later()
+    {
+        await StartAsync(SecondaryState.InSync);
+        records.Delete();
+        Task<RequestOutcome> plain = FailOverAsync(new(1));
+        isFull = true;
+
+        (await FailOverAsync(new(1, null, "v", AcceptDataLoss: true))).Message.ShouldContain("could not be saved");
+        await ReconcileAsync();
+        (await plain).Message.ShouldContain("only a forced failover");
+
+        isFull = false;
+        await ReconcileAsync();
+        saved.Failover.ShouldBeNull();
+    }
+
     [Theory]
     [InlineData("\"term\": 1", "\"term\": 7", true)]
     [InlineData("}", "", true)]
@@ -97,6 +115,13 @@ public sealed class VolumeLoopTests : IDisposable
 
     private Task<RequestOutcome> FailOverAsync(FailoverRequest request) =>
         loop.AskAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
+
+    private void Save(VolumeIntent intent) => saved = isFull ? throw new IOException("No space left on device") : intent;
+
+    private sealed class FullLog : StringWriter
+    {
+        public override void Flush() => throw new IOException("No space left on device");
+    }
 
     private sealed class Clock : TimeProvider
     {
