@@ -14,6 +14,11 @@ public sealed class OverlappingCallsTests
         string uid = await pair.CreateAsync("overlap");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x21, "0", "64k");
 
+        // Only a disk with a connected guest is flushed at its release.
+        await using RunningTool guest =
+            RunningTool.Start("qemu-io", ["-r", "-f", "raw", "-c", "read 0 4k", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Io.Read.Requests > 0, "a guest is connected");
+
         // The record cannot be changed, so the last flush of the release waits when the secondary is lost.
         string record = new VolumeRecordFile(pair.ArbiterDirectory, uid).Path;
         string good = await File.ReadAllTextAsync(record);
