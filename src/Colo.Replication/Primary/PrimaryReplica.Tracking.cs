@@ -79,6 +79,8 @@ public sealed partial class PrimaryReplica
                 await lineage.SyncMarksAsync();
                 return extents;
             case ServeState.Replicating when quorum.Remote is { } remote:
+                // A resync may not have reached the writes that were marked during its attach.
+                await (lineage!.IsTracking ? lineage.SyncMarksAsync() : ValueTask.CompletedTask);
                 return await SettleOnBothAsync(extents, remote);
             default:
                 return [];

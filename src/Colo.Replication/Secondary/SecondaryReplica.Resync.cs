@@ -50,6 +50,7 @@ public sealed partial class SecondaryReplica
                 throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
             }
 
+            bool mayKeepOlder = IsConsistent && !ranOutOfSpace;
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             // This attach makes the range of a failed write equal again.
@@ -59,6 +60,11 @@ public sealed partial class SecondaryReplica
                 // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
                 // resync runs without the older content.
                 await SwapAsync(await rotation.TakeAsync(), announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
+            }
+            else if (!isResyncTarget && !announcement.IsEqual)
+            {
+                // This copy could not read from the record that it is out of date, so it was not reset.
+                await SwapAsync(await rotation.TakeAsync(), mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
             }
         }
         finally

@@ -26,6 +26,23 @@ public sealed class InterruptedSecondaryTests
     }
 
     [Fact]
+    public async Task A_full_buffer_does_not_fail_the_resync_of_a_secondary_that_was_not_reset()
+    {
+        await using LineagePair pair = new();
+        await pair.OpenSecondaryAsync(pair.B, filling: false, new BufferPolicy(1 << 20, BufferFullPolicy.Detach));
+        PrimaryReplica primary = await pair.OpenPrimaryAsync(pair.A);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.None);
+        await primary.WriteAsync(0, 4 << 20, 0x41);
+        await primary.CheckpointAsync(primary.Term);
+        pair.LoseLink();
+        await primary.WriteAsync(0, 4 << 20, 0x42);
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task A_failed_write_does_not_fail_the_next_resync_of_a_secondary_that_was_not_reset()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

@@ -47,6 +47,26 @@ public sealed class UnflushedPrimaryTests
     }
 
     [Fact]
+    public async Task A_write_during_an_attach_stays_marked_after_its_extent_has_left_the_log()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await LoseSecondaryAsync(pair);
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto, link => link.Gate = (op, _) => op switch
+        {
+            "announce" => pair.A.Primary.WriteAsync(48 << 20, 4096, 0x42),
+            "write" => Task.Delay(Timeout.InfiniteTimeSpan),
+            _ => Task.CompletedTask,
+        });
+        await pair.A.Lineage.Activity.CoolAsync(pair.A.Primary);
+        await pair.A.Lineage.Activity.CoolAsync(pair.A.Primary);
+
+        await CutPowerAndResyncAsync(pair);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task Only_a_secondary_that_lost_power_needs_a_verify()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
