@@ -341,14 +341,9 @@ public static class VolumePlanner
     private static RecoveryPoint PromotionPoint(VolumeInput input, ObservedReplica primary) => Takeover.PointFor(primary,
 
         // A takeover to a checkpoint records the former primary's copy as Stale.
-        input.Record!.SecondaryState == SecondaryState.InSync || SwitchoverTarget(input) == input.Record.Primary ? RecoveryPoint.LatestWrite
+        input.Record!.SecondaryState == SecondaryState.InSync ? RecoveryPoint.LatestWrite
         : input.Intent.Failover is { RecoveryPoint: { } asked } request && request.OfTerm == input.Record.Term - 1 ? asked
         : input.Spec.EffectiveRecoveryPoint);
-
-    /// <summary>The target, if it is still known after the record changed. A switchover caused by a cordon is not stored.</summary>
-    private static string? SwitchoverTarget(VolumeInput input) =>
-        input.Intent.SwitchOverTo ?? (input.PrimaryNodeBefore is { } before
-            && before != input.Spec.Placement.PrimaryNode ? input.Spec.Placement.PrimaryNode : null);
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch
     {

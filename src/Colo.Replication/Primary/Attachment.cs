@@ -34,6 +34,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     private const int InDoubtGrainBytes = 64 << 10;
 
     private readonly CancellationTokenSource stop = new();
+    private readonly CancellationTokenSource hurry = new();
     private readonly DirtyBitmap? everything =
         lineage is null && decision.Mode == AttachMode.Full ? Of(extents: null, lengthBytes) : null;
 
@@ -67,15 +68,21 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>Completes when the resync of this attachment has ended, with or without success.</summary>
     public TaskCompletionSource ResyncEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>A flush of the guest waits for the resync, so it is not throttled.</summary>
-    public bool IsUrgent { get; set; }
+    /// <summary>Ends every pause of the resync, because a flush of the guest waits for it or it has stopped.</summary>
+    public CancellationToken Unthrottled => hurry.Token;
 
     /// <summary>A recopy cannot end, because the local disk rejects its writes.</summary>
     public bool IsStalled { get; set; }
 
     public CancellationToken Stopped => stop.Token;
 
-    public void Stop() => stop.Cancel();
+    public void Unthrottle() => hurry.Cancel();
+
+    public void Stop()
+    {
+        stop.Cancel();
+        Unthrottle();
+    }
 
     /// <param name="extents">Extents of the activity log. Null means the whole disk.</param>
     private static DirtyBitmap Of(IReadOnlyList<int>? extents, long lengthBytes)

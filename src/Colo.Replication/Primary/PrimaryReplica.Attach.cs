@@ -192,6 +192,12 @@ public sealed partial class PrimaryReplica
             await gate.DrainAsync().WaitAsync(token);
             if (added.Mode == AttachMode.None)
             {
+                if (outOfSync.HasWrittenDegraded && lineage?.TryMark(new(0, LengthBytes)) == true)
+                {
+                    // The map began during this attach, and may lack that write.
+                    await StoreLineageAsync(lineage.SyncMarksAsync());
+                }
+
                 RequireNothingWritten();
             }
 

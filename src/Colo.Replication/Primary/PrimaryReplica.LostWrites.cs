@@ -69,7 +69,7 @@ public sealed partial class PrimaryReplica
     {
         if (Attached is { Mode: AttachMode.Recopy } secondary)
         {
-            secondary.IsUrgent = true;
+            secondary.Unthrottle();
             await guest.WaitAsync(secondary.ResyncEnded.Task);
         }
 

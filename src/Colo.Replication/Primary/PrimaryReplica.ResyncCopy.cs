@@ -165,11 +165,8 @@ public sealed partial class PrimaryReplica
 
                 Publish(ResyncState.Copying);
                 await SettleAsync(chunk);
-                if (!attachment.IsUrgent)
-                {
-                    long bytes = Interlocked.Exchange(ref unthrottledBytes, 0);
-                    await throttle.PauseAsync(bytes, time.GetElapsedTime(began), attachment.Stopped);
-                }
+                long bytes = Interlocked.Exchange(ref unthrottledBytes, 0);
+                await throttle.PauseAsync(bytes, time.GetElapsedTime(began), attachment.Unthrottled);
             }
         }
 

@@ -21,6 +21,7 @@ public sealed partial class SecondaryReplica
 
     private readonly Func<Task> storeCommitted;
     private long? checkedAt;
+    private long checkedEpoch;
     private FailoverCommit? failoverCommit;
 
     /// <summary>The guest's disk after Stop(failover). Earlier requests fail with Shutdown. Disposing it does nothing.</summary>
@@ -65,7 +66,7 @@ public sealed partial class SecondaryReplica
     /// <summary>Prepares a failover to LastCheckpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
     public async Task CheckBuffersAsync()
     {
-        checkedAt = time.GetTimestamp();
+        (checkedEpoch, checkedAt) = (Epoch, time.GetTimestamp());
         await gate.EnterAsync();
         try
         {
@@ -77,7 +78,7 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    private bool ExpectsFailover => checkedAt is { } at && time.GetElapsedTime(at) < KeepCheckpointFor;
+    private bool ExpectsFailover => checkedAt is { } at && (checkedEpoch == Epoch || time.GetElapsedTime(at) < KeepCheckpointFor);
 
     /// <summary>Buffers on a disk return wrong data after a failed writeback, and only a flush reveals that.</summary>
     private async Task DropCheckpointIfLostAsync()

@@ -50,7 +50,7 @@ public sealed partial class SecondaryReplica
                 throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
             }
 
-            bool mayKeepOlder = IsConsistent && !ranOutOfSpace;
+            bool mayKeepOlder = IsConsistent;
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             // This attach makes the range of a failed write equal again.

@@ -67,6 +67,22 @@ public sealed class UnflushedPrimaryTests
     }
 
     [Fact]
+    public async Task A_flush_after_a_power_loss_does_not_wait_for_the_rate_limit()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
+        await pair.KillAsync(pair.A, withMachine: true);
+        PrimaryReplica primary = await pair.OpenPrimaryAsync(pair.A);
+        primary.ResyncBytesPerSecond = 1;
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+        await Eventually.TrueAsync(() => primary.ResyncProgress?.DoneBytes >= 4 * (64 << 10), "every worker pauses");
+
+        Task<BlockStatus> flush = primary.OpenClient().FlushAsync().AsTask();
+
+        (await flush.WaitAsync(Tool.DefaultTimeout)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
     public async Task Only_a_secondary_that_lost_power_needs_a_verify()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

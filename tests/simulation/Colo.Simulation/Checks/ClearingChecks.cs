@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 using Colo.Simulation.World;
@@ -73,6 +74,24 @@ internal sealed class ClearingChecks(SimWorld world)
         }
 
         world.Coverage.Count("check:6 map ended");
+    }
+
+    /// <summary>Called before the activity log is written. Until then it covers the marks that a power loss would erase.</summary>
+    public void Evicts(Machine machine, LineageFiles files, IEnumerable<int> extents)
+    {
+        foreach (int extent in IsPrimary(machine) && !files.Record.Base.IsNone ? extents : [])
+        {
+            BlockRange range = ActivityLog.RangeOf(extent, world.Profile.DiskBytes);
+            for (long offset = range.Offset; offset < range.End; offset += LineageFiles.GrainBytes)
+            {
+                // A degraded write is marked first, and then waits until its extent is in the log again.
+                if (files.Record.Attached && files.IsMarked(offset) && !files.IsMarkedDurably(offset))
+                {
+                    world.Violated(new("5 a mark is durable before its extent leaves the log", $"{machine.Node}, offset {offset}"));
+                    return;
+                }
+            }
+        }
     }
 
     private static bool IsPrimary(Machine machine) => machine.State?.Spec.Role == Role.Primary;

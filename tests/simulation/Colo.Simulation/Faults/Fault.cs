@@ -81,6 +81,9 @@ internal enum FaultKind
     /// <summary>The primary loses unflushed writes. Its connection breaks just before it writes one of them back.</summary>
     RecopyInterrupted,
 
+    /// <summary>The guest writes only during an attach. The resync then stalls until the activity log has cooled.</summary>
+    ResyncOutlastsLog,
+
     /// <summary>The whole file system is rolled back to an offline snapshot.</summary>
     DiskRolledBack,
 

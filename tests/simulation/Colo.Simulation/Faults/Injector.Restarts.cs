@@ -26,6 +26,7 @@ internal sealed partial class Injector
             FaultKind.WritebackFailsOnSecondary => RecopyFromFailedDisk(primary, secondary, guest),
             FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
             FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest),
+            FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             _ => FailMapAtStop(primary, secondary, guest),
         };
     }
@@ -73,6 +74,14 @@ internal sealed partial class Injector
         });
         Later(StepTime * 2, () => (primary.Disk.ReadFails, primary.Disk.WriteFails) = (0, 0));
         return Nothing;
+    }
+
+    private Action StallResync(Machine primary, Machine secondary, Guest guest)
+    {
+        (primary.AnnouncementDelay, primary.Disk.ReadFails) = (TimeSpan.FromSeconds(2), 1);
+        world.Network.Break(primary.Node, secondary.Node);
+        Later(StepTime, () => guest.IsPaused = true);
+        return () => (primary.AnnouncementDelay, primary.Disk.ReadFails, guest.IsPaused) = (TimeSpan.Zero, 0, false);
     }
 
     private Action InterruptRecopy(Machine primary, Machine secondary, Guest guest)

@@ -20,6 +20,7 @@ internal static class Schedule
         FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
+        FaultKind.ResyncOutlastsLog,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -91,6 +92,7 @@ internal static class Schedule
         Add("failed resync sources", 0.15, FaultKind.DiskFailsDuringResync, length * 0.6, (0, 0));
         Add("interrupted recopies", 0.15, FaultKind.RecopyInterrupted, length * 0.6, (1, 3));
         Add("edits", 0.2, FaultKind.RecordEdited, length, (0, 0));
+        Add("long resyncs", 0.1, FaultKind.ResyncOutlastsLog, length * 0.3, (30, 32));
         return faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

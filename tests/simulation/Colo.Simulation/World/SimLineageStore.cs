@@ -33,6 +33,7 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
     public ValueTask WriteActivityAsync(IReadOnlyList<int> extents)
     {
         ThrowIfFailing();
+        parts.World.Clearing.Evicts(parts.Machine, files, files.Activity.Except(extents));
         files.Activity = [.. extents];
         return ValueTask.CompletedTask;
     }

@@ -42,11 +42,14 @@ public sealed class SwitchoverTests
     public void After_the_swap_it_is_completed_with_the_latest_write_whatever_the_spec_says_of_failover()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
-        VolumeRecord swapped = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale);
+        VolumeRecord swapped = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
 
         VolumePlan plan = Given.Plan(swapped, Given.Empty("node-a"), Given.Secondary(term: 7), spec, ToB);
 
         plan.Actions.ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite)]);
+        // Only a failover records Stale. A pending switchover does not change its recovery point.
+        Given.Plan(swapped with { SecondaryState = SecondaryState.Stale }, Given.Empty("node-a"), Given.Secondary(term: 7), spec, ToB)
+            .Actions.ShouldBe([new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint)]);
     }
 
     [Theory]
