@@ -25,7 +25,16 @@ public sealed class SlowFlushNote(string path)
     {
         if (File.Exists(path))
         {
+            // Linux drops only clean pages, and a page whose writeback failed may have been written to again.
+            bool hasNewLoss = disk.SyncData() != Blocks.BlockStatus.Ok && !HasFailed;
             disk.DropCache();
+            if (hasNewLoss)
+            {
+                // This sync has consumed the error. The next open learns of it from the file.
+                Change(0, hasFailed: true);
+                throw new IOException("the disk failed to write its cached data. It must be opened again");
+            }
+
             File.Delete(path);
         }
     }
