@@ -117,6 +117,7 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         bool isSilent =
             Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
         if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState == SecondaryState.Stale
+            && World.Arbiter.Record is { SecondaryState: SecondaryState.InSync } // An edited InSync must be reverted.
             && (isSilent || Machine.Disk is { Hangs: true, ProbeResponds: false }))
         {
             World.Violated(new("8 the only copy that can serve stays InSync", $"{Node}'s disk hangs, and it records {next}"));

@@ -100,7 +100,7 @@ internal sealed class VerifyChecks(SimWorld world)
             Violated(primary, $"reports {reported} different blocks, the first at {progress.FirstDifference}; {found.Length} had rotted");
         }
 
-        if (progress.State == VerifyState.Completed && PeerOf(primary) is { } secondary && secondary.Process == peer
+        if (progress.State == VerifyState.Completed && PeerOf(primary) is { IsRunning: true } secondary && secondary.Process == peer
             && IsProtected(world.Arbiter.Record) && EqualCopies.AreComparable(world, primary, secondary))
         {
             CheckCompleted(primary, secondary, reported);
