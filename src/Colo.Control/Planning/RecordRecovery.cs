@@ -146,9 +146,7 @@ internal static class RecordRecovery
         known.Revision >= NewestRevision(input) && known.RecordId.Length > 0 && known.SecondaryState switch
         {
             // In a switchover the former primary is closed, and cannot be opened without the record.
-            SecondaryState.InSync => HasReported(input, known.Primary)
-                && !(input.Replica(known.Primary) is { RecordedSecondary: not (null or SecondaryState.InSync) } primary
-                    && primary.RecordRevision >= known.Revision && primary.Term == known.Term)
+            SecondaryState.InSync => HasReported(input, known.Primary) && !HasLeftInSync(input.Replica(known.Primary), known)
                 && (HasReported(input, known.Secondary)
                     || (input.IsRecordConfirmed
                         && (input.Replica(known.Secondary) is { Answers: true } || input.Stalls.RecordLost >= FormerLeaderEnds))),
@@ -160,6 +158,11 @@ internal static class RecordRecovery
     private static bool IsOutdated(ObservedReplica primary, VolumeRecord? known) =>
         known is { SecondaryState: not SecondaryState.InSync } && known.RecordId == primary.RecordId
         && known.Revision > primary.RecordRevision;
+
+    /// <summary>An edit keeps the revision, so the primary may have read Stale under the known one.</summary>
+    private static bool HasLeftInSync(ObservedReplica? primary, VolumeRecord known) =>
+        primary is { RecordedSecondary: not (null or SecondaryState.InSync) }
+        && primary.RecordRevision >= known.Revision && primary.Term == known.Term;
 
     private static bool HasReported(VolumeInput input, string node) => input.Replica(node) is { } view && !MayHoldUnseenData(input, view);
 

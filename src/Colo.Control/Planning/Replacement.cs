@@ -14,6 +14,9 @@ public static class Replacement
     /// <summary>A new copy needs time to be attached, even if replaceAfter is shorter.</summary>
     private static readonly TimeSpan ShortestUnfilled = TimeSpan.FromMinutes(1);
 
+    /// <summary>Each failed move leaves a copy behind. After this many, the cause is probably on the primary's node.</summary>
+    private const int MaxFailedMoves = 2;
+
     public static string? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary)
     {
         if (input.Candidates is null || !primary.IsPrimaryOf(record.Term) || primary.State is not (
@@ -30,8 +33,7 @@ public static class Replacement
                 _ when primary.Connected && record.SecondaryState == SecondaryState.InSync => null, // Only its agent's calls fail.
                 _ when StaysAway(secondary, input.Stalls, input.Spec.Failover.ReplaceAfter) =>
                     $"{record.Secondary} has been unavailable for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
-                // If two moves have not helped, the cause is probably on the primary's node.
-                _ when StaysUnfilled(input, primary, secondary) && Leftovers(input, record).Count() < 2 =>
+                _ when StaysUnfilled(input, primary, secondary) && Leftovers(input, record).Count() < MaxFailedMoves =>
                     $"no resync of {record.Secondary} has worked for {input.Spec.Failover.ReplaceAfter} (spec.failover.replaceAfter)",
                 _ => null,
             };

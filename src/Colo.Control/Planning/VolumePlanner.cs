@@ -97,26 +97,9 @@ public static class VolumePlanner
             VolumeState.Protected or VolumeState.CheckpointMissing => Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
-        if (plan.Actions.Count == 0 && UsesOldAddress(record, primary, secondary))
+        if (plan.Actions.Count == 0 && Maintenance(input.Spec, record, diagnosis, plan.IsInSync) is { } action)
         {
-            plan = plan with { Actions = [new VolumeAction.UpdatePeer(primary.Node, record.Term, record.Secondary)] };
-        }
-
-        if (plan.Actions.Count == 0 && LacksId(record, primary))
-        {
-            plan =
-                plan with { Actions = [new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "adding a record ID")] };
-        }
-
-        if (plan.Actions.Count == 0 && diagnosis.SpecFault is null && HasOutdatedSettings(input.Spec, record, primary))
-        {
-            plan = plan with { Actions = [new VolumeAction.ApplySettings(primary.Node, record.Term)] };
-        }
-
-        if (plan is { Actions.Count: 0, IsInSync: true } && secondary!.SettingsHash is { } hash
-            && hash != ReplicaSettings.Of(input.Spec).Hash)
-        {
-            plan = plan with { Actions = [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node, MustExist: true)] };
+            plan = plan with { Actions = [action] };
         }
 
         return plan with
@@ -128,6 +111,19 @@ public static class VolumePlanner
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
             Unapplied = diagnosis.Unapplied,
         };
+    }
+
+    /// <summary>The next update that may wait until the plan has no other action, or null.</summary>
+    private static VolumeAction? Maintenance(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis, bool isInSync)
+    {
+        (ObservedReplica primary, ObservedReplica? secondary) = (diagnosis.Primary, diagnosis.Secondary);
+        return UsesOldAddress(record, primary, secondary) ? new VolumeAction.UpdatePeer(primary.Node, record.Term, record.Secondary)
+            : LacksId(record, primary) ? new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "adding a record ID")
+            : diagnosis.SpecFault is null && HasOutdatedSettings(spec, record, primary)
+                ? new VolumeAction.ApplySettings(primary.Node, record.Term)
+            : isInSync && secondary!.SettingsHash is { } hash && hash != ReplicaSettings.Of(spec).Hash
+                ? new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node, MustExist: true)
+            : null;
     }
 
     /// <summary>A restarted primary reconnects by itself. It may need the secondary to recover writes.</summary>
