@@ -28,7 +28,7 @@ public sealed record ReconcilerOptions
     /// <summary>Limits a call to a slow agent. Missing heartbeats reveal a hung agent much earlier.</summary>
     public TimeSpan CallTimeout { get; init; } = TimeSpan.FromSeconds(120);
 
-    /// <summary>Limits the call that finds or deletes a copy outside the record. A failover of the volume may be waiting behind it.</summary>
+    /// <summary>Limits the call that finds or deletes a copy outside the record. A failover may be waiting behind it.</summary>
     public TimeSpan CleanupTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>How long a deletion waits for an unreachable node. Null: forever.</summary>

@@ -5,7 +5,7 @@ namespace Colo.Control;
 /// <summary>How long a volume has made no progress although its agents are alive. Measured by the observer's clock.</summary>
 /// <param name="RecordLost">The record is missing or outdated.</param>
 /// <param name="PrimaryHeld">The primary holds I/O or is not promoted yet, while the record is readable, unchanged and InSync.</param>
-/// <param name="SecondaryUnfilled">The primary serves, and no resync of the secondary lasts.</param>
+/// <param name="SecondaryUnfilled">The primary serves, and every resync of the secondary fails early.</param>
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable);
 
@@ -46,6 +46,6 @@ internal sealed class StallTimers(TimeProvider time)
     }
 
     /// <summary>The time counts from the first attempt. A new copy gets the full time.</summary>
-    public void Executed(VolumeState state) =>
+    public void NoteAttempt(VolumeState state) =>
         hasTriedToFill = state is VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached;
 }

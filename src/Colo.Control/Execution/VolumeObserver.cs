@@ -42,7 +42,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     public void Remember(VolumeRecord found) => NewestRecord = RecordRecovery.Overrules(NewestRecord, found) ? NewestRecord : found;
 
     /// <summary>A primary that a switchover released is not missing. If the switchover is abandoned, it gets time to reopen.</summary>
-    public void SwitchoverRuns() => missingSince.Clear();
+    public void ResetMissingTimers() => missingSince.Clear();
 
     /// <summary>An attempt counts for the schedule, so that a failed checkpoint is not repeated in every reconcile.</summary>
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();

@@ -45,7 +45,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
         if (plan.State == VolumeState.SwitchingOver)
         {
-            observer.SwitchoverRuns();
+            observer.ResetMissingTimers();
         }
 
         if (plan is { State: VolumeState.Protected, Actions.Count: 0 })
@@ -180,7 +180,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
         }
 
-        observer.Timers.Executed(plan.State);
+        observer.Timers.NoteAttempt(plan.State);
         if (failure is null)
         {
             (backoff, lastFailure) = (null, null);

@@ -45,8 +45,9 @@ public static class FailureDetector
     /// <summary>A primary that can reach the record resumes I/O within seconds. This leaves time for a slow API server.</summary>
     public static readonly TimeSpan HeldTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>Finds a primary that answers and reports no fault, but does not serve. A stall counts only if a failover can end it.</summary>
-    internal static PrimaryVerdict? Stuck(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
+    /// <summary>Finds a primary that reports no fault but does not serve. A stall counts only if a failover can end it.</summary>
+    internal static PrimaryVerdict? EvaluateStall(
+        VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
         primary.IsSecondaryOf(record.Term)
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted && secondary is not { MayMissWrites: true }

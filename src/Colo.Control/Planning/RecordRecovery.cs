@@ -9,8 +9,8 @@ namespace Colo.Control;
 /// </summary>
 internal static class RecordRecovery
 {
-    /// <summary>A former leader that wakes up ends within this time. It may not know of a failover to the secondary.</summary>
-    private static readonly TimeSpan FormerLeaderEnds = TimeSpan.FromSeconds(30);
+    /// <summary>A former leader that wakes up exits within this time. It may not know of a failover to the secondary.</summary>
+    private static readonly TimeSpan FormerLeaderTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// True if the stored record is older than the known one, or was edited by hand. An edit that only takes InSync away is harmless.
@@ -149,7 +149,7 @@ internal static class RecordRecovery
             SecondaryState.InSync => HasReported(input, known.Primary) && !HasLeftInSync(input.Replica(known.Primary), known)
                 && (HasReported(input, known.Secondary)
                     || (input.IsRecordConfirmed
-                        && (input.Replica(known.Secondary) is { Answers: true } || input.Stalls.RecordLost >= FormerLeaderEnds))),
+                        && (input.Replica(known.Secondary) is { Answers: true } || input.Stalls.RecordLost >= FormerLeaderTimeout))),
             SecondaryState.Syncing => HasReported(input, known.Primary),
             _ => true,
         };

@@ -40,7 +40,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request, input.FailoverCommand)
             : null;
-        PrimaryVerdict verdict = FailureDetector.Stuck(record, primary, secondary, input)
+        PrimaryVerdict verdict = FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =
             DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);

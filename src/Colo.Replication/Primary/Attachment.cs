@@ -34,7 +34,7 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     private const int InDoubtGrainBytes = 64 << 10;
 
     private readonly CancellationTokenSource stop = new();
-    private readonly CancellationTokenSource hurry = new();
+    private readonly CancellationTokenSource unthrottle = new();
     private readonly DirtyBitmap? everything =
         lineage is null && decision.Mode == AttachMode.Full ? Of(extents: null, lengthBytes) : null;
 
@@ -69,14 +69,14 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     public TaskCompletionSource ResyncEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Ends every pause of the resync, because a flush of the guest waits for it or it has stopped.</summary>
-    public CancellationToken Unthrottled => hurry.Token;
+    public CancellationToken Unthrottled => unthrottle.Token;
 
     /// <summary>A recopy cannot end, because the local disk rejects its writes.</summary>
     public bool IsStalled { get; set; }
 
     public CancellationToken Stopped => stop.Token;
 
-    public void Unthrottle() => hurry.Cancel();
+    public void Unthrottle() => unthrottle.Cancel();
 
     public void Stop()
     {

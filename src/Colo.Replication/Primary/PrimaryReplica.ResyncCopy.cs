@@ -151,7 +151,7 @@ public sealed partial class PrimaryReplica
                         return;
                     }
 
-                    // The only copy of this chunk is unreadable. The secondary stays attached, and the other workers go on. A guest write to
+                    // The only copy of this chunk is unreadable. The other workers continue. A guest write to
                     // the sector makes it readable.
                     Publish(ResyncState.Copying);
                     await Task.Delay(pause, time, attachment.Stopped);

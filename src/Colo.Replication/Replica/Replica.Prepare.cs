@@ -200,7 +200,7 @@ public sealed partial class Replica
         });
     }
 
-    /// <summary>Returns the new spec. Keeps what is in use: the buffer, the point of a promotion, and the peer if it names none.</summary>
+    /// <summary>Keeps the buffer in use, the recovery point of a running promotion, and the peer if the new spec names none.</summary>
     private static ReplicaSpec MergeSpec(StoredReplica known, ReplicaSpec spec) => spec with
     {
         Peer = spec.Peer ?? known.Spec.Peer,
@@ -216,7 +216,7 @@ public sealed partial class Replica
             is { SecondaryState: not SecondaryState.InSync } record
         && record.Secondary == environment.NodeName;
 
-    /// <summary>Opens a replica that was released, or whose pool came late, so that it reports what it holds.</summary>
+    /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
     private async Task OpenAsStoredAsync(CancellationToken token)
     {
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();

@@ -121,9 +121,13 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
             await rotation.RequireEmptiableAsync(fresh);
             LatchedError? before = errors.First;
             // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
-            EpochPhase phase = IsConsistent ? filling ? EpochPhase.FillingOverOlder : EpochPhase.Viewless
-                : filling || IsPartlyResynced ? EpochPhase.Filling
-                : PhaseInSync;
+            EpochPhase phase = (IsConsistent, filling || IsPartlyResynced) switch
+            {
+                (true, true) => EpochPhase.FillingOverOlder,
+                (true, false) => EpochPhase.Viewless,
+                (false, true) => EpochPhase.Filling,
+                (false, false) => PhaseInSync,
+            };
             await SwapAsync(fresh, phase);
             ExpectAnnouncement();
             errors.ClearIf(before);

@@ -236,7 +236,7 @@ internal sealed class ArbiterClient(
                     continue;
                 }
 
-                // A conflict at the same revision is an edit, which may be undone. Only an own update counts.
+                // A conflict at the same revision is an edit, which may be undone. So this primary must still write its update.
                 uncertain = !answer.Done && answer.Current.Revision == known.Revision;
                 Remember(answer.Current);
                 if (answer.Done)

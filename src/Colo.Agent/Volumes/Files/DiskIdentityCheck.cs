@@ -25,6 +25,7 @@ internal static class DiskIdentityCheck
 
     public static async Task RequireAsync(ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
     {
+        // HasDisk is also false after an I/O error. The listing throws then, so the copy is not taken for damaged.
         if (!paths.HasDisk && !Directory.EnumerateFiles(paths.Directory).Contains(paths.Disk, StringComparer.Ordinal))
         {
             throw new VolumeFaultException(VolumeFaultKind.Damaged, $"{paths.Disk} does not exist");
