@@ -2,7 +2,6 @@ using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Linux;
 
-// colo-agent holds the replicas of one node. README.md describes the folders.
 PrivateFile.MakeDefault();
 return await AgentOptions.Command().RunAsync(args, async options =>
 {

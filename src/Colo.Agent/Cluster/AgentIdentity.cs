@@ -11,7 +11,6 @@ public sealed class AgentIdentity
 
     private AgentIdentity(string storage) => Storage = storage;
 
-    /// <summary>New with each process.</summary>
     public string Instance { get; } = Guid.NewGuid().ToString("N");
 
     public DateTimeOffset Started { get; } = TimeProvider.System.GetUtcNow();

@@ -14,12 +14,9 @@ namespace Colo.Agent.Cluster;
 
 /// <summary>
 /// With --tls-signer, requests this agent's certificate from the cluster, and renews it after two thirds of its lifetime. The key never
-/// leaves the node. The listeners start only when there is a certificate. With a valid one, the agent starts without the API server.
+/// leaves the node. The listeners wait for a certificate. With a valid one, the agent starts without the API server.
 /// </summary>
-/// <remarks>
-/// The key is replaced before the certificate, each by a rename. In between they do not match. <see cref="CertificateFiles"/> then keeps
-/// the former pair, and a restarted agent requests a new one.
-/// </remarks>
+/// <remarks>Key and certificate are renamed one after the other. If the agent restarts in between, it requests a new pair.</remarks>
 public sealed class NodeCertificate(
     ClusterAccess cluster, AgentOptions options, TimeProvider time, ILogger<NodeCertificate> log) : BackgroundService
 {

@@ -14,14 +14,12 @@ public enum NodeLeaseState
 
     Failing,
 
-    /// <summary>Another running agent with this node name holds the Lease.</summary>
     HeldByAnother,
 }
 
 /// <summary>
-/// Creates the Lease colo-agent-NODE and renews it every second. The operator uses it to find this agent and to see that it is alive. A
-/// restarted agent takes over its own Lease at once, and another agent's only after the renewals have stopped. A failed renewal never
-/// affects guest I/O.
+/// Renews the Lease colo-agent-NODE, which is the agent's address and heartbeat. A restarted agent takes over its own Lease at once, and
+/// another agent's only after the renewals have stopped. A failed renewal never affects guest I/O.
 /// </summary>
 public sealed class NodeLease(
     ClusterAccess cluster,
@@ -49,8 +47,7 @@ public sealed class NodeLease(
 
     public NodeLeaseState State => state;
 
-    /// <summary>Waits a moment for the first acquisition. A later outage of the API server does not take the name away.</summary>
-    /// <exception cref="IOException">Another agent may own this node's name.</exception>
+    /// <summary>Waits briefly for the first acquisition, or throws. A later outage of the API server does not release the name.</summary>
     public async Task RequireOwnNameAsync(CancellationToken token)
     {
         await acquired.Task.WaitAsync(cluster.RequestTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -86,10 +83,7 @@ public sealed class NodeLease(
         }
     }
 
-    /// <summary>
-    /// Marks the Lease as stopping, so that even a newly elected operator does not mistake a restart for a crash. If this fails, the
-    /// operator assumes a crash, which is safe.
-    /// </summary>
+    /// <summary>Keeps a newly elected operator from mistaking a restart for a crash. A failure here is safe.</summary>
     private async Task MarkStoppingAsync()
     {
         if (held is not null)

@@ -5,10 +5,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Colo.Agent.Hosting;
 
-/// <summary>
-/// The agent is ready if its pools are healthy, its replicas are adopted and no other agent has its node name. A faulted volume or an
-/// unreachable API server does not make it unready.
-/// </summary>
+/// <summary>A faulted volume or an unreachable API server does not make the agent unready.</summary>
 public sealed class AgentHealth(PoolProbe pools, ReplicaRegistry volumes, NodeLease lease) : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)

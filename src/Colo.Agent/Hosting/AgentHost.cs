@@ -29,7 +29,7 @@ public static class AgentHost
             Args = ["--hostBuilder:reloadConfigOnChange=false"],
         });
 
-        // Only the options count: no appsettings.json, no ASPNETCORE_ variables.
+        // Ignore appsettings.json and ASPNETCORE_ variables.
         builder.Configuration.Sources.Clear();
         builder.Services.AddSingleton(options).AddSingleton<TlsOptions>(options.Tls).AddSingleton(TimeProvider.System);
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = options.Limits.ShutdownTimeout + AfterDraining);

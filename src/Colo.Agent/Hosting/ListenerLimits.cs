@@ -8,21 +8,17 @@ namespace Colo.Agent.Hosting;
 
 public static class ListenerLimits
 {
-    /// <summary>Maximum number of gRPC connections: for operators (leader, standby, their successors), coloctl and probes.</summary>
+    /// <summary>Enough for the operators (leader, standby, their successors), coloctl and probes.</summary>
     public const int GrpcConnections = 256;
 
-    /// <summary>Maximum number of connections for Prometheus and the kubelet's probes, see <see cref="ReplaceableConnections"/>.</summary>
+    /// <summary>Enough for Prometheus and the kubelet's probes.</summary>
     public const int MetricsConnections = 64;
 
-    /// <summary>
-    /// Maximum number of gRPC connections without an operator's certificate. They are <see cref="ReplaceableConnections"/>, so idle ones
-    /// cannot lock out an operator, even from the same address.
-    /// </summary>
+    /// <summary>Connections without an operator's certificate. New ones evict idle ones, so an operator is never locked out.</summary>
     public const int Handshakes = 64;
 
     /// <summary>
-    /// Maximum number of operator connections per client IP. An operator opens another one for every <see cref="StreamsPerConnection"/>
-    /// concurrent calls.
+    /// Per client IP. An operator opens another connection for every <see cref="StreamsPerConnection"/> concurrent calls.
     /// </summary>
     public const int ConnectionsPerAddress = 32;
 
@@ -34,7 +30,7 @@ public static class ListenerLimits
     /// <summary>Larger than <see cref="MaxMessageBytes"/>, so that gRPC rejects a large message first, with its own error.</summary>
     public const int MaxBodyBytes = 1 << 20;
 
-    /// <summary>The timeout of a TLS handshake. A slower peer is hostile or dead.</summary>
+    /// <summary>A slower peer is hostile or dead.</summary>
     public static readonly TimeSpan TlsHandshake = TimeSpan.FromSeconds(10);
 
     public static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(10);
@@ -93,10 +89,7 @@ public static class ListenerLimits
         });
     }
 
-    /// <summary>
-    /// Limits unauthenticated connections: probes, scrapes and TLS handshakes. Idle ones must not lock out the operator, or the kubelet,
-    /// which would restart the agent.
-    /// </summary>
+    /// <summary>Idle unauthenticated connections must not lock out the operator, or the kubelet, which would restart the agent.</summary>
     public static void ReplaceConnections(this ListenOptions listen, int most, ListenerRefusals refusals)
     {
         ReplaceableConnections places = new(most);

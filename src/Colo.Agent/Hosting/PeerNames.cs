@@ -20,7 +20,7 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
 
     private const string NoCertificate = "it presents no certificate";
 
-    /// <summary>Truncates logged text, because a peer chooses the names in its certificate.</summary>
+    /// <summary>A peer chooses the names in its certificate, and they are logged.</summary>
     private const int MaxReasonLength = 500;
 
     private readonly string[] operators = [.. options.Tls.OperatorNames];
@@ -48,7 +48,6 @@ public sealed class PeerNames(AgentOptions options, TimeProvider time, ILogger<P
         Replication,
         peer.Address);
 
-    /// <summary>True if the peer's certificate is limited to certain nodes.</summary>
     public bool NamesNode(NbdPeer peer) => peer.Certificate is not null && CertificateNames.NamesSubject(peer.Certificate, agents);
 
     /// <summary>

@@ -6,9 +6,7 @@ using Prometheus;
 
 namespace Colo.Agent.Metrics;
 
-/// <summary>
-/// The metrics of the volumes. Each scrape copies the replicas' own counters, so that no metrics library runs on the write path.
-/// </summary>
+/// <summary>Each scrape copies the replicas' own counters, so that no metrics library runs on the write path.</summary>
 public sealed class AgentMetrics
 {
     private static readonly string[] Labels = ["volume", "namespace", "node"];
@@ -42,7 +40,6 @@ public sealed class AgentMetrics
     private readonly Gauge verifyRatio;
     private readonly Counter verifyDifferent;
 
-    /// <summary>The value last copied from each <see cref="VolumeCounters.Source"/>.</summary>
     private readonly ConditionalWeakTable<object, StrongBox<long>> verifyCopied = [];
     private readonly Counter promotions;
     private readonly BucketHistogram latency;

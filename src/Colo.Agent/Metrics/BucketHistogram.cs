@@ -4,10 +4,7 @@ using Prometheus;
 
 namespace Colo.Agent.Metrics;
 
-/// <summary>
-/// Copies <see cref="LatencyBuckets"/> into a Prometheus histogram. The counts are exact. The sum is estimated from the midpoints of the
-/// buckets.
-/// </summary>
+/// <summary>The counts are exact. The sum is estimated from the midpoints of the buckets.</summary>
 internal sealed class BucketHistogram
 {
     private readonly Histogram histogram;

@@ -100,7 +100,7 @@ public sealed class AgentTlsOptions : TlsOptions
         : base.Faults();
 }
 
-/// <summary>Limits and timeouts. The defaults suit a node with tens of volumes.</summary>
+/// <summary>The defaults suit a node with tens of volumes.</summary>
 public sealed class LimitOptions
 {
     [Option("N", "maximum number of replicas on this node", Least = "1", Most = "4096")]

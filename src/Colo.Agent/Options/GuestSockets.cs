@@ -13,7 +13,6 @@ public static class GuestSockets
     public static uint? ParseGroup(string text) =>
         uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out uint group) && group <= int.MaxValue ? group : null;
 
-    /// <summary>Returns null unless the text is an octal mode from 0600 to 0666.</summary>
     public static UnixFileMode? ParseMode(string text)
     {
         if (text.Length is < 3 or > 4 || text.AsSpan().ContainsAnyExceptInRange('0', '7'))

@@ -24,7 +24,6 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
     public IReadOnlyCollection<PoolHealth> All => [.. health.Values.OrderBy(p => p.Name, StringComparer.Ordinal)];
 
-    /// <summary>False until every pool was probed once, and while any failed its last probe.</summary>
     public bool IsHealthy => health.Count == options.Pools.Count && health.Values.All(p => p.IsHealthy);
 
     public TaskScheduler Scheduler { get; init; } = TaskScheduler.Default;
@@ -53,7 +52,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
                 }
                 catch (TaskSchedulerException)
                 {
-                    // The process has no thread to spare. That says nothing about the pool, and must not end the agent.
+                    // No thread could be started. That is not a fault of the pool, and must not stop the agent.
                     return;
                 }
 

@@ -5,8 +5,7 @@ using Colo.Linux;
 namespace Colo.Agent.Pools;
 
 /// <summary>
-/// Keeps damaged or replaced replicas in a folder of their pool, so that a user can recover data from them. Deletes them after
-/// <see cref="Retention"/>, or earlier if the pool runs out of space.
+/// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. A full pool ends that early.
 /// </summary>
 public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, ILogger<SetAsideReplicas> log) : BackgroundService
 {

@@ -13,7 +13,6 @@ public sealed class BoundAddresses
     /// <summary>Empty if guests use unix sockets only.</summary>
     public string Guest { get; set; } = "";
 
-    /// <summary>Selects the first TCP listener, or else the first unix socket.</summary>
     public void OfferGrpc(Func<string> address, bool isTcp)
     {
         if (grpc is null || (isTcp && !grpc.Value.IsTcp))

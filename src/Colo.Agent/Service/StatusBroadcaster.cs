@@ -80,7 +80,6 @@ public sealed class StatusBroadcaster
         private readonly Channel<bool> wake =
             Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
-        /// <summary>The events since the last call; waits for the first.</summary>
         public async ValueTask<IReadOnlyList<WatchEvent>> NextAsync(CancellationToken token)
         {
             while (true)

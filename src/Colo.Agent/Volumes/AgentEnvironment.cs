@@ -12,7 +12,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Gives replicas the real files, sockets and connections of this node.</summary>
 public sealed class AgentEnvironment(
     AgentOptions options,
     NbdListeners listeners,

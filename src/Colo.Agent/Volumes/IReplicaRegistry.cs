@@ -4,8 +4,8 @@ using Colo.Replication;
 namespace Colo.Agent.Volumes;
 
 /// <summary>
-/// The replicas of this node. Arguments are already validated. A failed call throws <see cref="VolumeFaultException"/>. The fuzzer
-/// implements this interface to check that validation.
+/// Arguments are already validated. The fuzzer implements this interface to check that. A failed call throws
+/// <see cref="VolumeFaultException"/>.
 /// </summary>
 public interface IReplicaRegistry
 {
@@ -41,6 +41,5 @@ public interface IReplicaRegistry
     /// <summary>The pool space that the disks and buffers may grow to.</summary>
     long ProvisionedBytes(string pool);
 
-    /// <summary>Null if the replica is not open.</summary>
     VolumeCounters? Counters(string uid);
 }

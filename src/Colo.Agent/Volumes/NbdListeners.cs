@@ -8,10 +8,7 @@ using Colo.Nbd.Server;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>
-/// The node's NBD listeners: one for replication, an optional one for guests over TCP, and a unix socket for each disk. Callers close their
-/// own exports.
-/// </summary>
+/// <summary>One listener for replication, an optional one for guests over TCP, and a unix socket for each disk.</summary>
 public sealed class NbdListeners(
     AgentOptions options,
     CertificateFiles certificates,
@@ -26,10 +23,7 @@ public sealed class NbdListeners(
     /// <summary>QEMU opens up to 16 connections per disk. Twice that lets a guest reconnect while its old ones still count.</summary>
     private const int ConnectionsPerGuest = 32;
 
-    /// <summary>
-    /// A guest's network may be down this long without an I/O error. After that its connections are closed. A new guest does not have to
-    /// wait for this.
-    /// </summary>
+    /// <summary>A guest's network may be down this long without an I/O error. A new guest does not have to wait for this.</summary>
     private static readonly TimeSpan GuestSilence = TimeSpan.FromMinutes(2);
 
     /// <summary>A primary uses one. Lost connections count until they time out.</summary>
@@ -122,7 +116,6 @@ public sealed class NbdListeners(
         }
     }
 
-    /// <summary>Stops accepting primaries and TCP guests, and drains their connections.</summary>
     public async Task StopAsync(TimeSpan drain)
     {
         foreach (NbdServer? server in new[] { guestServer, replicationServer })

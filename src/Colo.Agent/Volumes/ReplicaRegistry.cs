@@ -6,10 +6,7 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>
-/// The replicas of this node, by UID. Adopts them at startup, routes calls to them and closes them at shutdown. A replica that cannot be
-/// opened is reported as faulted and does not affect the others.
-/// </summary>
+/// <summary>The replicas of this node, by UID. One that cannot be opened is reported as faulted and does not affect the others.</summary>
 public sealed class ReplicaRegistry(
     AgentOptions options,
     IReplicaEnvironment environment,
@@ -26,7 +23,6 @@ public sealed class ReplicaRegistry(
     private readonly Dictionary<string, string> poolsByUid = new(StringComparer.Ordinal);
     private readonly CancellationTokenSource stopping = new();
 
-    /// <summary>The UIDs found in each pool at startup.</summary>
     private Dictionary<string, Task<string[]>> listings = [];
     private Task adopting = Task.CompletedTask;
 
@@ -38,7 +34,6 @@ public sealed class ReplicaRegistry(
         public int Calls { get; set; }
     }
 
-    /// <summary>True once every replica found at start was opened, or found faulted.</summary>
     public bool IsAdopted => listings.Count > 0 && adopting.IsCompleted;
 
     /// <summary>Does not wait for a pool that hangs or cannot be read. Its replicas are opened when it answers.</summary>
@@ -149,9 +144,7 @@ public sealed class ReplicaRegistry(
 
     public long ProvisionedBytes(string pool) => Replicas().Where(r => r.Pool == pool).Sum(r => r.SizeBytes + BufferOnDisk(r));
 
-    /// <summary>
-    /// The maximum pool space of a secondary's buffer. Does no I/O, so that a hung pool cannot block the agent's reports.
-    /// </summary>
+    /// <summary>Does no I/O, so that a hung pool cannot block the agent's reports.</summary>
     private long BufferOnDisk(Replica replica) =>
         replica.Spec is { Role: Role.Secondary, WithoutCheckpoints: false } spec && !memory.IsReserved(replica.Uid)
             ? Math.Min(spec.Buffer.LimitBytes, spec.SizeBytes)
@@ -165,7 +158,6 @@ public sealed class ReplicaRegistry(
         }
     }
 
-    /// <summary>The UIDs of a pool's replicas. Waits until the pool can be read.</summary>
     private async Task<string[]> ListAsync(string directory)
     {
         while (true)

@@ -2,16 +2,12 @@ using Colo.Agent.Options;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>
-/// Divides this node's memory for buffers among its volumes. The reserved limits never add up to more than the memory, so the buffer of one
-/// volume does not take the room of another.
-/// </summary>
+/// <summary>The reserved limits never exceed the node's buffer memory, so one volume cannot take the space of another.</summary>
 public sealed class BufferMemory(AgentOptions options)
 {
     private readonly Lock gate = new();
     private readonly Dictionary<string, long> reserved = new(StringComparer.Ordinal);
 
-    /// <summary>Size of the tmpfs; 0 if there is none.</summary>
     public long TotalBytes => Measure(drive => drive.TotalSize);
 
     public long ReservedBytes

@@ -27,7 +27,6 @@ public sealed class EpochStore : IBufferStore
     private readonly string disk;
     private readonly AtomicFile file;
 
-    /// <summary>The identity of each file that this process created, by path.</summary>
     private readonly ConcurrentDictionary<string, string> identities = new(StringComparer.Ordinal);
     private long recorded;
     private EpochPhase? written;
@@ -98,9 +97,7 @@ public sealed class EpochStore : IBufferStore
         }
     }
 
-    /// <summary>
-    /// Syncs the directory only if the phase changes. A power cut invalidates every checkpoint anyway, but Done stays valid after a reboot.
-    /// </summary>
+    /// <summary>Syncs the directory only if the phase changes: a power cut invalidates checkpoints anyway, but Done survives it.</summary>
     public async ValueTask CommitAsync(EpochRecord record) => await FileThread.RunAsync(() => Commit(record));
 
     private void Commit(EpochRecord record)

@@ -2,7 +2,6 @@ using System.Globalization;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Identifies the current boot of the machine, see proc(5).</summary>
 public static class BootId
 {
     public static string Current { get; } = File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim();

@@ -14,10 +14,7 @@ namespace Colo.Agent.Volumes;
 /// </remarks>
 internal static class DiskIdentityCheck
 {
-    /// <summary>
-    /// A user accepts a rejected disk by writing the volume's UID into this file. The next open deletes the file, and treats the disk's
-    /// history as unknown.
-    /// </summary>
+    /// <summary>A user accepts a rejected disk by writing the volume's UID into this file. The next open deletes the file.</summary>
     public const string AcceptFileName = "accept-disk";
 
     /// <summary>The kernel reports the boot time in whole seconds.</summary>
@@ -139,7 +136,6 @@ internal static class DiskIdentityCheck
             + "The replica was open when the node went down, so an old copy may have been restored";
     }
 
-    /// <summary>Adds the identity to the state of an older agent.</summary>
     private static async Task StoreMissingIdentityAsync(ReplicaMetadata metadata, FileIdentity found)
     {
         if (metadata.Current.DiskIdentity.Length == 0)

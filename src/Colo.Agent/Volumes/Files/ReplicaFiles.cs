@@ -127,9 +127,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         };
     }
 
-    /// <summary>
-    /// An existing buffer stays where it is. A new one falls back to disk, so that a lack of memory never degrades a volume.
-    /// </summary>
+    /// <summary>An existing buffer stays where it is. A new one falls back to disk, so a lack of memory never degrades a volume.</summary>
     private BufferMedium MediumFor(ReplicaSpec spec) =>
         spec.Buffer.Medium == BufferMedium.Disk || EpochStore.IsIn(Buffer(BufferMedium.Disk)) ? BufferMedium.Disk
         : EpochStore.IsIn(Buffer(BufferMedium.Memory)) || memory.TryReserve(uid, spec.Buffer.LimitBytes) ? BufferMedium.Memory

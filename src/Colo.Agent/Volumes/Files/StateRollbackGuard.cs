@@ -11,7 +11,6 @@ internal sealed class StateRollbackGuard(string path)
 {
     private readonly AtomicFile file = new(path, "seen");
 
-    /// <summary>Returns 0 if there is no file.</summary>
     public long Read() =>
         file.Read() is { Bytes.Length: sizeof(long) } stored ? BinaryPrimitives.ReadInt64LittleEndian(stored.Bytes.Span) : 0;
 

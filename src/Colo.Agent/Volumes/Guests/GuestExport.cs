@@ -4,7 +4,6 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Serves one disk to its guest, on its own unix socket and optionally on the shared TCP listener.</summary>
 public sealed class GuestExport : IGuestExport
 {
     private static readonly (string Name, NbdOperation Operation)[] Operations =

@@ -4,7 +4,6 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Converts lineages and announcements to and from JSON, for the state file and the peer. Validates what it reads.</summary>
 internal static class LineageJson
 {
     private const int CurrentVersion = 1;

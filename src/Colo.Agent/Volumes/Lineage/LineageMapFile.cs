@@ -45,7 +45,6 @@ internal sealed class LineageMapFile : IAsyncDisposable
     private LineageMapFile(RawFile file, string path, long diskBytes) =>
         (this.file, this.path, mapBytes) = (file, path, BytesOfMap(diskBytes));
 
-    /// <summary>The sequence number of the last write of the activity log.</summary>
     public long Sequence { get; private set; }
 
     public BlockStatus FlushFailure => file.FlushFailure;

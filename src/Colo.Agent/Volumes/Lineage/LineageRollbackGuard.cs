@@ -4,7 +4,6 @@ using Colo.Linux;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>The write counts of the lineage record and of the activity log.</summary>
 internal readonly record struct LineageProgress(long Writes, long Activity);
 
 /// <summary>
@@ -74,7 +73,6 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until earlier updates have been written or have failed.</summary>
     public async Task FlushAsync()
     {
         Task present;

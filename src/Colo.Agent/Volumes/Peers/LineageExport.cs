@@ -142,7 +142,6 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    /// <summary>Pads with zeroes after the end of the bitmap.</summary>
     private void CopyMap(long storedOffset, Span<byte> destination)
     {
         int length = (int)Math.Clamp((snapshotMap?.StoredBytes ?? 0) - storedOffset, 0, destination.Length);

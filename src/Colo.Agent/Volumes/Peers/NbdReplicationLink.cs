@@ -103,7 +103,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
         catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
         {
-            // An older agent. Do not ask again: the next call runs under a lock, and a slow peer would keep the primary from degrading.
+            // An older agent. Do not retry: the next call runs under a lock, and a slow peer would keep the primary from degrading.
             hasNoLineage = true;
             return null;
         }

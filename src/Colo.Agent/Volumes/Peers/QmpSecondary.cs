@@ -14,7 +14,6 @@ public sealed class QmpSecondary(string address, TimeSpan timeout)
 
     public Task CheckpointAsync(CancellationToken token) => ExecuteAsync("""{"execute":"xen-colo-do-checkpoint"}""", token);
 
-    /// <exception cref="IOException">The connection failed, or QEMU returned an error.</exception>
     private async Task ExecuteAsync(string command, CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -69,7 +68,6 @@ public sealed class QmpSecondary(string address, TimeSpan timeout)
         }
     }
 
-    /// <summary>Skips events. Throws if QEMU returns an error.</summary>
     private async Task ReadAnswerAsync(StreamReader reader, string wanted, CancellationToken token)
     {
         while (await reader.ReadLineAsync(token) is { } line)

@@ -15,7 +15,7 @@ namespace Colo.Agent.Volumes;
 public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogger<ReplicationExports> log)
     : INbdExportProvider, IReplicationExports
 {
-    /// <summary>Truncates logged text. A peer may send names of 4,096 characters.</summary>
+    /// <summary>A peer may send names of 4,096 characters, and they are logged.</summary>
     private const int MaxTextLength = 256;
 
     private readonly ConcurrentDictionary<string, Target> targets = new(StringComparer.Ordinal);
@@ -33,7 +33,6 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     public void Announce(string uid, long term) => targets[uid] = new(term, null, (_, _) => new("it is not started yet"), null);
 
-    /// <summary>Replaces the volume's exports. <see cref="SecondaryOffer"/> describes the two checks.</summary>
     public void Serve(
         string uid,
         long term,

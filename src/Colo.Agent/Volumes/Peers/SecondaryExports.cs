@@ -10,7 +10,6 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 {
     public string Name => Target.Name;
 
-    /// <summary>Checksums of the secondary disk, which the primary reads during a verify.</summary>
     public NbdExport? Checksums { get; init; }
 
     public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums }.OfType<NbdExport>();
