@@ -4,10 +4,6 @@ using Colo.Operator.Crd;
 using Colo.Operator.Hosting;
 using Colo.Operator.Options;
 
-// colo-operator: manages the ReplicatedVolumes of a cluster. The map:
-//   what can be configured         Options/
-//   composition, health            Hosting/
-//   colo-operator crd              Crd/ (prints crds/colo.dev_replicatedvolumes.yaml)
 ProgramCommand<OperatorOptions> program = OperatorOptions.Command();
 Option<bool> markdown = new("--markdown") { Description = "Prints a reference of the fields instead" };
 Command crd = new("crd", "Prints the custom resource definition of ReplicatedVolume") { markdown };

@@ -60,7 +60,7 @@ public sealed class ClusterWatch : IDisposable
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
 
     /// <summary>
-    /// Completes when every agent has answered or timed out. An earlier reconcile would report healthy nodes as unreachable.
+    /// Completes when every agent has answered or timed out. An earlier reconcile would see healthy nodes as unreachable.
     /// </summary>
     public Task Heard => heard.Task;
 

@@ -6,7 +6,6 @@ using k8s.Models;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>Collects placement's input from Nodes, agents and volumes. The result is cached for a second.</summary>
 public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 {
     /// <summary>The value "true" on a Node excludes it from holding replicas.</summary>
@@ -19,7 +18,6 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 
     private readonly Lock guard = new();
 
-    /// <summary>Space reserved for replicas that the agents do not report yet.</summary>
     private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long Since)> reservations = [];
     private ImmutableArray<NodeFacts>? latest;
     private long madeAt;

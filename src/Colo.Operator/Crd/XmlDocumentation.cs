@@ -13,7 +13,6 @@ internal static class XmlDocumentation
 
     public static string? Of(Type type) => Find(type.Assembly, "T:" + Name(type));
 
-    /// <summary>Falls back to the comment of the property's type. Appends the comments of enum values.</summary>
     public static string? Of(PropertyInfo property)
     {
         Type type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;

@@ -7,10 +7,7 @@ using System.Text.RegularExpressions;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>
-/// Writes a JSON tree as block YAML and keeps its order. Ambiguous strings are quoted. Lines are never folded, so that a changed field
-/// changes one line.
-/// </summary>
+/// <summary>Keeps the order and never folds lines, so that a changed field changes one line.</summary>
 internal static partial class YamlText
 {
     private static readonly JsonSerializerOptions Quoting = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };

@@ -126,7 +126,6 @@ public static class StatusEvents
         select new VolumeEvent(
             EventReason.ReplicationError, $"error {error.Number} {error.Name} on {error.Node}: {error.Message}", IsWarning: true);
 
-    /// <summary>Reports the first difference at once, and the final count when the verify ends.</summary>
     private static IEnumerable<VolumeEvent> Verify(VerifyStatus? before, ReplicatedVolumeStatus now)
     {
         if (now.Verify is not { } verify)

@@ -8,9 +8,7 @@ using k8s.Models;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>
-/// Always watches the cluster, and reconciles while it is the leader. Stops the process if the Lease is lost or a loop fails.
-/// </summary>
+/// <summary>Watches the cluster even as a standby. Stops the process if the Lease is lost or a loop fails.</summary>
 internal sealed class LeadingService(
     ClusterWatch cluster,
     WorkQueue queue,

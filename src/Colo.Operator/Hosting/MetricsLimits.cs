@@ -24,9 +24,7 @@ internal static class MetricsLimits
         limits.KeepAliveTimeout = Idle;
     }
 
-    /// <summary>
-    /// A new connection evicts an idle one. Otherwise idle connections could block the kubelet, which would restart the operator.
-    /// </summary>
+    /// <summary>Idle connections must not lock out the kubelet, which would restart the operator.</summary>
     public static void ReplaceConnections(this ListenOptions listen)
     {
         ReplaceableConnections places = new(Connections);

@@ -3,7 +3,6 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Colo.Operator.Hosting;
 
-/// <summary>Leader and standby are ready when the informers have synced and the agents have answered or timed out.</summary>
 internal sealed class OperatorHealth(ClusterWatch cluster, LeaderElection election) : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>

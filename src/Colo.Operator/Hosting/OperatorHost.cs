@@ -30,7 +30,7 @@ public static class OperatorHost
             Args = ["--hostBuilder:reloadConfigOnChange=false"],
         });
 
-        // Only the options count: no appsettings.json, no ASPNETCORE_ variables.
+        // Ignore appsettings.json and ASPNETCORE_ variables.
         builder.Configuration.Sources.Clear();
         builder.Services.AddSingleton(options).AddSingleton(TimeProvider.System);
         builder.Logging.UseProgramLog(options.LogFormat);

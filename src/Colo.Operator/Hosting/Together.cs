@@ -2,7 +2,6 @@ namespace Colo.Operator.Hosting;
 
 internal static class Together
 {
-    /// <summary>Runs all tasks until one ends. Then cancels the others and rethrows any exception of the first.</summary>
     public static async Task RunAsync(CancellationToken token, params IEnumerable<Func<CancellationToken, Task>> loops)
     {
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);

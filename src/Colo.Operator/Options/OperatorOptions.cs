@@ -57,7 +57,6 @@ public sealed class OperatorOptions : IProgramOptions
     [Option($"{ProgramLog.Text}|{ProgramLog.Json}", "log format")]
     public string LogFormat { get; init; } = ProgramLog.Text;
 
-    /// <summary>Unique among all running operators.</summary>
     public string Identity => GivenIdentity.Length > 0 ? GivenIdentity : UniqueName;
 
     public bool SignsCertificates => SigningCertificateFile.Length > 0;

@@ -6,10 +6,7 @@ using k8s;
 
 namespace Colo.Operator.Quiesce;
 
-/// <summary>
-/// Freezes a guest through KubeVirt's subresource of its VirtualMachineInstance. The guest thaws itself after <see cref="ThawsItself"/>, so
-/// a crash of the operator cannot leave it frozen.
-/// </summary>
+/// <summary>The guest thaws itself after <see cref="ThawsItself"/>, so a crash of the operator cannot leave it frozen.</summary>
 public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> log) : IGuestQuiesce
 {
     /// <summary>Label or annotation of a ReplicatedVolume: its VirtualMachineInstance, in the same namespace.</summary>
@@ -22,7 +19,6 @@ public sealed class KubeVirtQuiesce(IKubernetes api, ILogger<KubeVirtQuiesce> lo
 
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>The frozen VMs by path. Each task completes when its VM is thawed.</summary>
     private readonly ConcurrentDictionary<string, TaskCompletionSource> turns = new(StringComparer.Ordinal);
 
     public async Task<IAsyncDisposable> FreezeAsync(ReplicatedVolume volume, CancellationToken token)

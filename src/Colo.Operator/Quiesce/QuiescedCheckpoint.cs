@@ -5,13 +5,9 @@ using Colo.Operator.Events;
 
 namespace Colo.Operator.Quiesce;
 
-/// <summary>
-/// Freezes the guest during a checkpoint if the spec requests that. If the freeze fails, the checkpoint is only crash-consistent, and an
-/// Event reports it.
-/// </summary>
+/// <summary>If the freeze fails, the checkpoint is only crash-consistent, and an Event reports it.</summary>
 internal sealed class QuiescedCheckpoint(IGuestQuiesce guests, VolumeEventSender events)
 {
-    /// <returns>Thaws the guest when it is disposed. Null: the guest was not frozen.</returns>
     public async Task<IAsyncDisposable?> FreezeIfNeededAsync(Resource<ReplicatedVolume> volume, VolumePlan plan, CancellationToken token)
     {
         if (volume.Value.Spec.Checkpoint.Quiesce != QuiesceMode.GuestAgent || !plan.Actions.Any(a => a is VolumeAction.Checkpoint))

@@ -103,7 +103,6 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     private bool HasWaited(PendingRequest request) => time.GetElapsedTime(request.BlockedSince ??= time.GetTimestamp()) >= RefusalDelay;
 
-    /// <summary>Removes the annotation, unless it holds a newer request.</summary>
     private async Task<bool> TryRemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
     {
         JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));

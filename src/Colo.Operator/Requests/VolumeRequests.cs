@@ -67,7 +67,6 @@ public sealed record PendingRequest(string Text, DateTimeOffset Made)
     public long? BlockedSince { get; set; }
 }
 
-/// <summary>The user requests in a volume's annotations. Each reconcile parses them again.</summary>
 public sealed record VolumeRequests
 {
     /// <summary>The longest Kubernetes name. Longer values are truncated, so that they cannot flood logs or Events.</summary>
@@ -85,11 +84,11 @@ public sealed record VolumeRequests
 
     public IReadOnlyDictionary<string, string> Given { get; private init; } = new Dictionary<string, string>();
 
-    /// <summary>Invalid or expired requests. They are refused at once.</summary>
     public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
 
-    /// <param name="pending">The timers by request name. This method updates them.</param>
-    /// <param name="record">A change of primary that it shows does not expire.</param>
+    /// <summary>
+    /// Updates the timers in <paramref name="pending"/>. A change of primary that the record already shows does not expire.
+    /// </summary>
     public static VolumeRequests Read(
         IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, IDictionary<string, PendingRequest> pending,
         VolumeRecord? record = null)

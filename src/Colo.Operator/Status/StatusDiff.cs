@@ -2,10 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Status;
 
-/// <summary>
-/// Distinguishes significant status changes from changes of counters. Counters are written rarely, so that thousands of idle volumes do not
-/// load the API server.
-/// </summary>
+/// <summary>Changes of counters are written rarely, so that thousands of idle volumes do not load the API server.</summary>
 public static class StatusDiff
 {
     /// <summary>Progress causes a status write in steps of this many percent.</summary>

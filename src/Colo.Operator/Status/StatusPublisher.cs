@@ -9,7 +9,6 @@ using k8s;
 
 namespace Colo.Operator.Status;
 
-/// <summary>Writes significant status changes at once, and counters rarely. After each write, sends Events for what changed.</summary>
 internal sealed class StatusPublisher
 {
     /// <summary>Minimum time between writes of a volume's counters. It grows with the number of volumes.</summary>

@@ -15,7 +15,6 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
 
     private const int SerialBytes = 16;
 
-    /// <returns>The certificate in PEM. Only the public key comes from the request.</returns>
     public string Sign(PublicKey key, string node)
     {
         using X509Certificate2 authority = X509Certificate2.CreateFromPemFile(certificateFile, keyFile);

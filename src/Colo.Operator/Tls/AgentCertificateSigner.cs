@@ -10,14 +10,10 @@ using k8s.Models;
 namespace Colo.Operator.Tls;
 
 /// <summary>
-/// Gives each node's agent a certificate of its own: approves and signs every CertificateSigningRequest for
-/// <see cref="AgentCertificates.Signer"/>, or denies it with the reason. A request that another party has denied stays denied. One that a
-/// user approved is signed only if it is valid. Runs while this operator leads.
+/// Signs or denies each CertificateSigningRequest for <see cref="AgentCertificates.Signer"/>. A request that another party denied stays
+/// denied. One that a user approved is signed only if it is valid.
 /// </summary>
-/// <remarks>
-/// Requests are paged and not cached, which bounds the operator's memory. A compromised agent can create any number of them, and Kubernetes
-/// keeps them for an hour.
-/// </remarks>
+/// <remarks>Requests are paged and not cached, because a compromised agent can create any number of them.</remarks>
 internal sealed class AgentCertificateSigner(
     IKubernetes api, OperatorOptions options, TimeProvider time, ILogger<AgentCertificateSigner> log)
 {
@@ -28,9 +24,7 @@ internal sealed class AgentCertificateSigner(
     /// <summary>etcd keeps objects of up to 1.5 MiB, so a page has at most 15 MiB.</summary>
     private const int PageSize = 10;
 
-    /// <summary>
-    /// Limit per pod and pass, so that a flood from one agent cannot delay the others. An agent needs only one request at a time.
-    /// </summary>
+    /// <summary>Per pass, so that a flood from one agent cannot delay the others. An agent needs one request at a time.</summary>
     private const int MaxAnswersPerPod = 3;
 
     /// <summary>Delay between passes. An agent waits for it only for its node's first certificate.</summary>

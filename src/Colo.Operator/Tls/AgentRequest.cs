@@ -83,7 +83,6 @@ internal sealed class AgentRequest
                 + $"not for {(names.Length == 0 ? "no DNS name" : string.Join(", ", names))}";
     }
 
-    /// <summary>The requesting pod, as authenticated by the API server. Null if the token is not bound to a pod.</summary>
     public static string? PodOf(V1CertificateSigningRequestSpec spec) => Single(spec, PodName);
 
     private static string? RefusalOf(PublicKey key)

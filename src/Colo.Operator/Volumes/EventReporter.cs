@@ -102,10 +102,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         }
     }
 
-    /// <summary>
-    /// Reports copies of an earlier volume with the same name. They are left alone. There is one Event for each node, however many copies
-    /// its agent reports.
-    /// </summary>
+    /// <summary>Sends one Event per node, however many copies of an earlier volume with this name its agent reports.</summary>
     private void ReportFormerReplicas(VolumeSession session, VolumeOutcome outcome)
     {
         foreach (string node in outcome.Seen.Agents.Keys)

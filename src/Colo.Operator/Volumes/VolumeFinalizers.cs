@@ -3,7 +3,6 @@ using System.Text;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>Finalizer names: one for the operator, and one for each node that may hold a replica.</summary>
 public static class VolumeFinalizers
 {
     public const string Operator = "colo.dev/operator";

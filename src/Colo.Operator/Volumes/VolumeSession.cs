@@ -20,21 +20,17 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public ReplicatedVolumeStatus? Published { get; set; }
 
-    /// <summary>
-    /// Monotonic time of the last write. Initially the session's start, so that a new operator does not write all volumes at once.
-    /// </summary>
+    /// <summary>Monotonic time. Initially the session's start, so that a new operator does not write all volumes at once.</summary>
     public long PublishedAt { get; set; }
 
     /// <summary>A factor from 1 to 2, so that the status heartbeats of all volumes are not due together.</summary>
     public double HeartbeatJitter { get; } = 1 + Random.Shared.NextDouble();
 
-    /// <summary>Unanswered requests, by name.</summary>
     public Dictionary<string, PendingRequest> Pending { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Annotation values and unwritten answers, by request name. These requests do not run again.</summary>
     public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The last term in which this process saw the volume Ready.</summary>
     public long? ServedTerm { get; set; }
 
     public bool IsSwitchingOver { get; set; }
@@ -42,7 +38,6 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
     public long? FailoverBegan { get; set; }
 
-    /// <summary>Keys of the Events that are sent only once.</summary>
     public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The current delay because too many workers wait for the same node. Zero: not postponed.</summary>
@@ -59,8 +54,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     {
         if (!ReferenceEquals(informed, fromInformer))
         {
-            // The informer may lag several writes behind, and would then show a request again that was answered. A version below the
-            // informer's previous one is no lag: the cluster was restored from a backup.
+            // The informer may lag several writes behind, and would then show an answered request again. A version below the informer's
+            // previous one means that the cluster was restored from a backup.
             bool lags = VersionOf(informed) < VersionOf(fromInformer) && VersionOf(fromInformer) < VersionOf(newest);
             informed = fromInformer;
             newest = lags ? newest : fromInformer;

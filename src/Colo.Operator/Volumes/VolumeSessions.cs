@@ -7,7 +7,7 @@ using k8s;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>One session per volume. A volume that is recreated under the same name gets a new session.</summary>
+/// <summary>A volume that is recreated under the same name gets a new session.</summary>
 internal sealed class VolumeSessions(
     IKubernetes api, IAgents agents, OperatorOptions options, TimeProvider time, ILogger<VolumeSessions> log)
 {

@@ -8,7 +8,6 @@ using Colo.Operator.Status;
 
 namespace Colo.Operator.Volumes;
 
-/// <summary>Reconciles the volumes that the work queue hands out. The operator may crash between any two steps.</summary>
 internal sealed class VolumeWorker(
     ClusterWatch cluster,
     NodeInventory nodes,
@@ -23,7 +22,6 @@ internal sealed class VolumeWorker(
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Doubled each time that a volume is postponed.</summary>
     private static readonly TimeSpan FirstRetryDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(2);
 
@@ -163,7 +161,6 @@ internal sealed class VolumeWorker(
             ? []
             : status.Replicas.Select(r => r.Node).Append(status.CurrentPrimary).Append(status.CurrentSecondary).Where(n => n.Length > 0);
 
-    /// <summary>Adds what only the operator knows: the last request, and why agents are unreachable.</summary>
     private ReplicatedVolumeStatus Complete(VolumeSession session, ReplicatedVolumeStatus status, VolumePlan? plan, VolumeObservation seen)
     {
         bool looksForNodes = plan?.State is VolumeState.Unplaced or VolumeState.Unrecorded;
