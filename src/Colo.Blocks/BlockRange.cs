@@ -3,7 +3,6 @@ namespace Colo.Blocks;
 /// <summary>The byte range [Offset, End) of a device.</summary>
 public readonly record struct BlockRange
 {
-    /// <exception cref="ArgumentOutOfRangeException">A value is negative, or the end overflows.</exception>
     public BlockRange(long offsetBytes, long lengthBytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offsetBytes);

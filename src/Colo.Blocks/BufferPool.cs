@@ -4,9 +4,7 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Blocks;
 
-/// <summary>
-/// A thread-safe pool of pinned buffers, aligned for O_DIRECT. Rented and idle buffers together never exceed <see cref="LimitBytes"/>.
-/// </summary>
+/// <summary>A thread-safe pool of pinned buffers, aligned for O_DIRECT. Rented and idle buffers together never exceed the limit.</summary>
 /// <remarks>Size classes are powers of two from 4 KiB. At the limit, the pool frees idle buffers of other classes.</remarks>
 public sealed class BufferPool
 {

@@ -4,17 +4,12 @@ using System.Numerics;
 namespace Colo.Blocks;
 
 /// <summary>
-/// One bit for each grain of a device. Memory is allocated only for the parts in which some grains are set and others are not: a bitmap
-/// of 1 TiB in grains of 4 KiB takes 64 KiB if all its grains are equal, and 32 MiB at most.
+/// One bit for each grain of a device. Only parts with both set and clear grains take memory: for 1 TiB in grains of 4 KiB, between 64 KiB
+/// and 32 MiB. Rounding always errs towards set.
 /// </summary>
-/// <remarks>
-/// <para>Thread-safe. Each word of 64 grains changes atomically and with a full fence, so a thread that sees a bit also sees the writes
-/// before its Set. A range over several words is not changed atomically.</para>
-/// <para>Readers take no lock. Changes take <see cref="gate"/>, because a part may be replaced while its words change.</para>
-/// <para>Rounding always errs towards set: <see cref="Set(BlockRange)"/> marks every grain it touches, <see cref="Clear(BlockRange)"/>
-/// only the grains it covers completely (the last grain ends with the device).</para>
-/// <para><see cref="CountSet"/> is exact if no change is in progress.</para>
-/// </remarks>
+/// <remarks>Thread-safe. Each word of 64 grains changes atomically and with a full fence, so a thread that sees a bit also sees the writes
+/// before its Set. A range over several words is not atomic, and <see cref="CountSet"/> is exact only between changes. Readers take no
+/// lock. Changes take <see cref="gate"/>, because a part may be replaced while its words change.</remarks>
 public sealed class DirtyBitmap
 {
     private const int GrainsPerWord = 64;
@@ -34,7 +29,6 @@ public sealed class DirtyBitmap
     private readonly int grainShift;
     private long countSet;
 
-    /// <param name="grainBytes">A power of two.</param>
     public DirtyBitmap(long lengthBytes, int grainBytes)
     {
         GrainCount = CountGrains(lengthBytes, grainBytes);
@@ -52,7 +46,6 @@ public sealed class DirtyBitmap
 
     public long GrainCount { get; }
 
-    /// <summary>Number of set grains. O(1).</summary>
     public long CountSet => Volatile.Read(ref countSet);
 
     /// <summary>Upper bound of the bytes that the set grains cover.</summary>
@@ -128,7 +121,6 @@ public sealed class DirtyBitmap
         return true;
     }
 
-    /// <summary>All runs of set grains in disk order, as they are when the enumeration reaches them.</summary>
     public IEnumerable<BlockRange> SetRanges()
     {
         long from = 0;
@@ -203,9 +195,7 @@ public sealed class DirtyBitmap
 
     private static long CountWords(long grainCount) => (grainCount + GrainsPerWord - 1) / GrainsPerWord;
 
-    /// <summary>
-    /// Finds the next grain in the given state. If there is none, returns GrainCount or at least <paramref name="giveUpAt"/>.
-    /// </summary>
+    /// <summary>If there is no such grain, returns GrainCount or at least <paramref name="giveUpAt"/>.</summary>
     private long NextGrain(long grain, bool set, long giveUpAt = long.MaxValue)
     {
         giveUpAt = Math.Min(giveUpAt, GrainCount);
@@ -236,7 +226,6 @@ public sealed class DirtyBitmap
     /// <summary>Checks without the lock first, because the grains are usually set already.</summary>
     private long SetGrains(long first, long end) => NextGrain(first, set: false, giveUpAt: end) >= end ? 0 : Change(first, end, set: true);
 
-    /// <summary>Sets or clears the grains of [first, end); returns how many changed.</summary>
     private long Change(long first, long end, bool set)
     {
         lock (gate)
@@ -272,7 +261,6 @@ public sealed class DirtyBitmap
 
         if (part == AllClear || part == AllSet)
         {
-            // The last part ends with the device.
             Volatile.Write(ref part, part[..(int)Math.Min(WordsPerPart, wordCount - index + at)]);
         }
 
@@ -288,7 +276,6 @@ public sealed class DirtyBitmap
         }
     }
 
-    /// <summary>The bits of [grain, end) within the word of <paramref name="grain"/>.</summary>
     private static long Mask(long grain, long end)
     {
         int low = (int)(grain % GrainsPerWord);

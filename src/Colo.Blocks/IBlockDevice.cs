@@ -65,7 +65,6 @@ public enum BlockStatus
     Shutdown = 108,
 }
 
-/// <summary>Modifiers of write, write-zeroes and discard requests, as NBD and QEMU's block layer name them.</summary>
 [Flags]
 public enum RequestFlags
 {
@@ -106,7 +105,6 @@ public enum ExtentKind
     /// <summary>Not allocated on the medium (for an overlay: not present in this layer).</summary>
     Hole = 1,
 
-    /// <summary>Reads as zeroes.</summary>
     Zero = 2,
 }
 
@@ -146,7 +144,6 @@ public static class BlockDeviceExtensions
     }
 }
 
-/// <summary>A request failed in code that cannot return a status.</summary>
 public sealed class BlockIoException(BlockStatus status, string request, BlockRange range)
     : IOException($"{request} of {range}: {status}")
 {

@@ -2,16 +2,12 @@ namespace Colo.Blocks;
 
 public interface IMultiClientDevice : IBlockDevice
 {
-    /// <summary>
-    /// Opens a view for one client. Call <see cref="IClientDevice.End"/> when it disconnects. Disposing the view does nothing.
-    /// </summary>
+    /// <summary>Call <see cref="IClientDevice.End"/> when the client disconnects. Disposing the view does nothing.</summary>
     IClientDevice OpenClient();
 }
 
 public interface IClientDevice : IBlockDevice
 {
-    /// <summary>
-    /// Cancels the client's requests, except those that a disk is already executing. The client must make no further call.
-    /// </summary>
+    /// <summary>Cancels the requests that no disk is executing yet. The client must make no further call.</summary>
     void End();
 }

@@ -1,6 +1,5 @@
 namespace Colo.Blocks;
 
-/// <summary>Buffers requests or replies and sends them together.</summary>
 public interface IBatchSink
 {
     /// <summary>Sends the buffered data. Must not throw.</summary>

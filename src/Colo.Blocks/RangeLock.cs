@@ -3,14 +3,10 @@ using System.Threading.Tasks.Sources;
 namespace Colo.Blocks;
 
 /// <summary>
-/// An exclusive lock on byte ranges. Overlapping ranges are granted in FIFO order, so small requests cannot starve a large one.
+/// An exclusive, non-reentrant lock on byte ranges. Overlapping ranges are granted in FIFO order, so a large one cannot starve.
 /// </summary>
-/// <remarks>
-/// <para>A free range is acquired synchronously and without allocation. Waiters continue on the thread pool, independently of the
-/// releasing thread.</para>
-/// <para>The cost is linear in the number of held and waiting ranges, which suits a few hundred requests in flight. The lock is not
-/// reentrant.</para>
-/// </remarks>
+/// <remarks>A free range is acquired synchronously and without allocation. Waiters continue on the thread pool. The cost is linear in the
+/// number of held and waiting ranges, which suits a few hundred requests in flight.</remarks>
 public sealed class RangeLock
 {
     private readonly Lock gate = new();

@@ -32,11 +32,8 @@ public sealed class DeviceDirectory
         return new(path, await KeeperClient.ConnectAsync(keeperSocket, log), log);
     }
 
-    /// <summary>Makes the disk a block device, or serves the one that a former process made for it.</summary>
-    /// <param name="name">The name of the link. At most <see cref="DescriptorSocket.MaxNameBytes"/> in UTF-8.</param>
-    /// <param name="disk">Not owned.</param>
-    /// <exception cref="IOException">This machine has no FUSE or no loop devices, or this process may not use them. Or a device of this
-    /// name was detached and programs still use it.</exception>
+    /// <summary>Creates the block device, or resumes that of a former process. Does not take ownership of the disk.</summary>
+    /// <exception cref="IOException">FUSE or loop devices are unavailable, or a detached device of this name is still in use.</exception>
     public Task<string> AttachAsync(string name, IBlockDevice disk) => FileThread.RunAsync(() => Attach(name, disk));
 
     /// <summary>Removes the link, and the device as soon as no program uses it any more.</summary>
@@ -114,9 +111,7 @@ public sealed class DeviceDirectory
         return device;
     }
 
-    /// <summary>
-    /// The link is written before the file is attached. So the next process finds the loop device of one that was killed in between.
-    /// </summary>
+    /// <summary>Writes the link before the file is attached, so that the next process finds the loop device after a kill.</summary>
     private void Announce(string name, LoopDevice loop)
     {
         string link = LinkOf(Unpublished + name);

@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Fuse;
 
-/// <summary>The part of the FUSE protocol (linux/fuse.h) that a file system with one file needs.</summary>
 internal static class FuseProtocol
 {
     public const uint Major = 7;

@@ -8,9 +8,7 @@ namespace Colo.Fuse;
 
 internal sealed class FuseServer
 {
-    /// <summary>
-    /// Maximum number of asynchronous requests, such as the direct I/O of a loop device. The default of 12 throttles a disk.
-    /// </summary>
+    /// <summary>The default of 12 asynchronous requests throttles the direct I/O of a loop device.</summary>
     private const ushort MaxBackground = 256;
 
     private const ushort CongestionThreshold = MaxBackground * 3 / 4;
@@ -50,12 +48,9 @@ internal sealed class FuseServer
     /// <summary>Completes when the file system has ended and the disk has executed all requests.</summary>
     public Task Ended => ended.Task;
 
-    /// <summary>Replays the requests of the previous process, then reads new ones. Does not block.</summary>
     public void Start() => StartThread(Recover);
 
-    /// <summary>
-    /// Leaves the requests that arrive from now on in their slots, for the next process. Completes when the disk has executed the others.
-    /// </summary>
+    /// <summary>Leaves new requests in their slots, for the next process. Completes when the disk has executed the others.</summary>
     public Task SuspendAsync()
     {
         isSuspended = true;
@@ -258,9 +253,7 @@ internal sealed class FuseServer
         }
     }
 
-    /// <summary>
-    /// The kernel discards by punching a hole, which must read as zeroes. It writes zeroes itself if the disk cannot do that fast.
-    /// </summary>
+    /// <summary>A discard arrives as a hole, which must read as zeroes. The kernel writes them if the disk cannot zero fast.</summary>
     private ValueTask<BlockStatus> Allocate(FAllocateIn request)
     {
         BlockRange range = new(request.OffsetBytes, request.LengthBytes);

@@ -22,10 +22,7 @@ internal sealed class KeeperClient
 
     private KeeperClient(string path, ILogger log) => (this.path, this.log) = (path, log);
 
-    /// <summary>
-    /// Waits until the former agent has died. If no keeper listens, there is nothing to take over, and the client looks for one in the
-    /// background.
-    /// </summary>
+    /// <summary>Waits until the former agent has exited. If no keeper listens, keeps connecting in the background.</summary>
     public static async Task<KeeperClient> ConnectAsync(string path, ILogger log)
     {
         KeeperClient client = new(path, log);
@@ -52,7 +49,6 @@ internal sealed class KeeperClient
         }
     }
 
-    /// <summary>Closes the descriptors, also those of the keeper.</summary>
     public void Release(string name)
     {
         lock (gate)

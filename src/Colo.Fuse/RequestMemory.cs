@@ -16,10 +16,7 @@ internal sealed class RequestMemory : IDisposable
     /// <summary>Number of reader threads. Two are enough for 65,000 writes per second.</summary>
     public const int Channels = 2;
 
-    /// <summary>
-    /// Maximum number of requests in flight. Further requests wait in the kernel. This is a usual queue depth of a virtual disk, and
-    /// takes 4 MiB of memory for each volume.
-    /// </summary>
+    /// <summary>A usual queue depth of a virtual disk. It takes 4 MiB for each volume. Further requests wait in the kernel.</summary>
     public const int MaxRequests = 32;
 
     private const int PageBytes = 4096;
@@ -61,9 +58,7 @@ internal sealed class RequestMemory : IDisposable
         return created;
     }
 
-    /// <summary>
-    /// The slots of a channel. The data of a write begins on a page boundary, as O_DIRECT needs it; the headers end there.
-    /// </summary>
+    /// <summary>The data of a write begins on a page boundary, as O_DIRECT requires. The headers end there.</summary>
     public IEnumerable<Memory<byte>> SlotsOf(int channel)
     {
         Header layout = Layout;

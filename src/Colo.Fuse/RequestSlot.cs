@@ -35,17 +35,13 @@ internal sealed class RequestSlot
 
     public bool IsEmpty => Header.Length == 0;
 
-    /// <summary>True until the kernel has the answer.</summary>
     public bool IsWaiting => channel.IsWaiting(Header.Unique);
 
-    /// <returns>False: the file system has ended.</returns>
     public bool Receive() => channel.Receive(memory.Span);
 
     public void Empty() => Volatile.Write(ref MemoryMarshal.AsRef<uint>(memory.Span), 0);
 
-    /// <summary>
-    /// The data of a write, or room for that of a read. The headers stay as they are, so that the request can be executed again.
-    /// </summary>
+    /// <summary>Leaves the headers intact, so that the request can be executed again.</summary>
     public Memory<byte> Data(int lengthBytes) => data[..lengthBytes];
 
     /// <summary>The server completes the request when the disk has executed it. This may happen before the method returns.</summary>

@@ -16,7 +16,7 @@ internal sealed class ServedDevice : IDisposable
     /// </summary>
     private const long MaxDirtyBytes = 32 << 20;
 
-    /// <summary>All disks that are in use have sectors of 512 or 4096 bytes.</summary>
+    /// <summary>Common disks have sectors of 512 or 4096 bytes.</summary>
     private const int SectorBytes = 512;
 
     private readonly RequestMemory memory;
@@ -31,7 +31,6 @@ internal sealed class ServedDevice : IDisposable
 
     public FuseServer Server { get; }
 
-    /// <summary>The descriptors that the next process needs to resume the device.</summary>
     public NamedDescriptors Descriptors { get; }
 
     public LoopDevice Loop { get; private set; }

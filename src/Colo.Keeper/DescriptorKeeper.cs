@@ -52,7 +52,6 @@ internal sealed class DescriptorKeeper : IDisposable
 
     public void Dispose() => listener.Dispose();
 
-    /// <summary>Returns false if the agent exited while it was waiting.</summary>
     private bool TrySendAll(DescriptorSocket agent)
     {
         try

@@ -1,7 +1,6 @@
 using Colo.Keeper;
 using Colo.Linux;
 
-// colo-keeper SOCKET: holds the devices of an agent while it restarts.
 PrivateFile.MakeDefault();
 if (args is not [var path])
 {

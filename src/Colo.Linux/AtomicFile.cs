@@ -36,9 +36,7 @@ public sealed class AtomicFile
     private readonly int slotBytes;
     private long highestSeen;
 
-    /// <summary>
-    /// True if the newest slot is known to be on disk. After a restart or a failed sync, it may be only in the page cache.
-    /// </summary>
+    /// <summary>After a restart or a failed sync, the newest slot may be only in the page cache.</summary>
     private bool isDurable;
 
     /// <param name="path">The directory must exist.</param>
@@ -257,7 +255,6 @@ public sealed class AtomicFile
         }
     }
 
-    /// <summary>Returns false if the file has no slots, or if they are too small.</summary>
     private bool TryWriteSlot(byte[] image)
     {
         if (ReadBytes() is not { } file || NewestIn(file) is not { Slot: { } newest } found || image.Length > file.Length / 2)
@@ -283,7 +280,6 @@ public sealed class AtomicFile
         return true;
     }
 
-    /// <summary>Finds the content of a file: the newest valid slot of two, or the whole file if it has no slots.</summary>
     private static (byte[] Image, int? Slot) NewestIn(byte[] file)
     {
         if (file.Length % 2 != 0 || ImageAt(file, 0) is { } whole && whole.Length == file.Length)

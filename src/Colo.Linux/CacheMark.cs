@@ -4,14 +4,11 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// A mark on a file that exists only in the kernel's inode cache. It outlives the process that set it. It is gone when the file system is
-/// unmounted, and then writes that were not flushed may be gone too. It may also be gone because the kernel wanted the memory, after it
-/// had written the file to the disk.
+/// A mark that exists only in the kernel's inode cache, and outlives the process. If it is gone, the file system may have been unmounted,
+/// and unflushed writes may be lost. The kernel may also have evicted the inode after writing the file.
 /// </summary>
-/// <remarks>
-/// The mark is the write lifetime hint (fcntl(2), F_SET_RW_HINT): "none" instead of "not set", which means the same to a disk. A kernel
-/// without such hints (before 4.13) never has the mark.
-/// </remarks>
+/// <remarks>The mark is the write lifetime hint "none" (fcntl(2), F_SET_RW_HINT), which has no effect on a disk. Linux before 4.13 never
+/// has it.</remarks>
 public static class CacheMark
 {
     public static unsafe bool IsSet(string path)

@@ -4,9 +4,7 @@ using Colo.Linux.Native;
 
 namespace Colo.Linux;
 
-/// <summary>
-/// Directory operations that survive a power cut. Each syncs the parent directory, and throws <see cref="IOException"/> if a step fails.
-/// </summary>
+/// <summary>Each operation syncs the parent directory, so that it survives a power cut.</summary>
 public static class Directories
 {
     /// <summary>Creates the directory and its missing parents with the given mode, regardless of the umask.</summary>
@@ -45,7 +43,6 @@ public static class Directories
         }
     }
 
-    /// <summary>Succeeds if the file does not exist.</summary>
     public static void DeleteFile(string path)
     {
         string full = Path.GetFullPath(path);

@@ -38,10 +38,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
 
     public void Exit() => DangerousRelease();
 
-    /// <summary>
-    /// Reads what is in the page cache, without ever waiting for a disk. Returns the bytes read (fewer if the rest is not cached), or a
-    /// negative errno.
-    /// </summary>
+    /// <summary>Never waits for a disk. Returns the number of bytes that were in the page cache, or a negative errno.</summary>
     public int ReadCached(long offsetBytes, Span<byte> destination)
     {
         fixed (byte* start = destination)
@@ -125,7 +122,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
 
     public bool IsDeletedOrShorterThan(long lengthBytes)
     {
-        // Asking for timestamps would make the next write update them.
+        // Querying timestamps would make the next write update them.
         const uint Mask = Constants.STATX_NLINK | Constants.STATX_SIZE;
         StatxBuffer stat;
         return Libc.Statx(Number, string.Empty, Constants.AT_EMPTY_PATH, Mask, &stat) == 0
@@ -177,14 +174,12 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return Result(Libc.Ioctl(Number, Constants.BLKDISCARD, arguments));
     }
 
-    /// <summary>BLKGETSIZE64, or a negative errno.</summary>
     public long BlockDeviceLength()
     {
         ulong length = 0;
         return Libc.Ioctl(Number, Constants.BLKGETSIZE64, &length) < 0 ? -Marshal.GetLastPInvokeError() : (long)length;
     }
 
-    /// <summary>BLKSSZGET, or a negative errno.</summary>
     public int LogicalBlockBytes()
     {
         int size = 0;
@@ -234,7 +229,6 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return Libc.Close((int)handle) == 0;
     }
 
-    /// <summary>Returns false for EINTR.</summary>
     private static bool Failed(out BlockStatus status)
     {
         int errno = Marshal.GetLastPInvokeError();

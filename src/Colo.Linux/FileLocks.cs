@@ -12,8 +12,8 @@ namespace Colo.Linux;
 internal static class FileLocks
 {
     /// <summary>
-    /// How long to wait for a lock before the file is refused. If a process is killed while it starts a child, the child keeps its locks
-    /// until exec: milliseconds, or longer on an overloaded machine.
+    /// A process that is killed while it starts a child leaves its locks to the child until exec. That takes milliseconds, or longer under
+    /// load.
     /// </summary>
     private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(10);

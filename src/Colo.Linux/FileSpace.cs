@@ -97,9 +97,7 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
     }
 }
 
-/// <summary>
-/// Checks that a file system reports written data as data. Some FUSE file systems report it as a hole until it has been synced.
-/// </summary>
+/// <summary>Detects file systems that report written data as a hole until it is synced, as some FUSE file systems do.</summary>
 internal static class HoleCheck
 {
     private const int Length = 1 << 20;

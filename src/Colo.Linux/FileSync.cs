@@ -5,8 +5,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux;
 
 /// <summary>
-/// fsync that reports its failure. In .NET 10, <see cref="RandomAccess.FlushToDisk"/> and <see cref="FileStream.Flush(bool)"/> return as if
-/// all was well when fsync fails.
+/// An fsync that reports failure. In .NET 10, <see cref="RandomAccess.FlushToDisk"/> and <see cref="FileStream.Flush(bool)"/> ignore it.
 /// </summary>
 public static class FileSync
 {

@@ -23,7 +23,6 @@ internal sealed class IoWorkers(string name, int maxThreads)
 
     public long Submitted { get; private set; }
 
-    /// <summary>After <see cref="StopAsync"/>, the request fails with Shutdown.</summary>
     public void Submit(IoRequest request)
     {
         lock (gate)
@@ -38,7 +37,6 @@ internal sealed class IoWorkers(string name, int maxThreads)
         request.File.Abandon(request);
     }
 
-    /// <summary>Fails the queued requests with Shutdown and waits for the running ones.</summary>
     public Task StopAsync()
     {
         IoRequest? abandoned;
@@ -129,7 +127,6 @@ internal sealed class IoWorkers(string name, int maxThreads)
         }
     }
 
-    /// <summary>Returns false after the idle timeout.</summary>
     private bool WaitForWork()
     {
         idle++;

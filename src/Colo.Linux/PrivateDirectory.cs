@@ -14,7 +14,6 @@ public static class PrivateDirectory
     private const uint Root = 0;
     private const int Permissions = 0x1ff;
 
-    /// <summary>Creates the directory and its missing parents. Restricts the mode of an existing directory.</summary>
     public static void Create(string path, UnixFileMode mode = OwnerOnly)
     {
         Require(path);
@@ -22,10 +21,7 @@ public static class PrivateDirectory
         Close(path, mode);
     }
 
-    /// <summary>
-    /// Removes the permissions that <paramref name="mode"/> does not have. Other users can then no longer reach the files in it, whatever
-    /// their modes.
-    /// </summary>
+    /// <summary>Removes the permissions that <paramref name="mode"/> lacks. That also protects the files in the directory.</summary>
     public static void Close(string path, UnixFileMode mode = OwnerOnly)
     {
         UnixFileMode present = Require(path);

@@ -13,10 +13,7 @@ public static class PrivateFile
     /// <summary>0077.</summary>
     private const uint GroupAndOthers = 0x3f;
 
-    /// <summary>
-    /// From now on, files, directories and sockets that this process and its children create are private, unless the call names another
-    /// mode. Call it first in a program.
-    /// </summary>
+    /// <summary>Sets a private umask for this process and its children. Call it first in a program.</summary>
     public static void MakeDefault() => _ = Libc.Umask(GroupAndOthers);
 
     /// <summary>Creates an empty file in place of any that has this name. It never opens a file that exists, and follows no link.</summary>
@@ -34,11 +31,9 @@ public static class PrivateFile
     }
 
     /// <summary>
-    /// Replaces a small text (a key). A reader finds the former or the new one. The file is not synced, because its writer can make
-    /// another one.
+    /// Atomically replaces a small ASCII file, such as a key, and creates its directory. It is not synced, because the caller can generate
+    /// it again.
     /// </summary>
-    /// <param name="path">Its directory is created if it is missing.</param>
-    /// <param name="text">ASCII.</param>
     public static void Replace(string path, string text)
     {
         Directories.Create(Path.GetDirectoryName(path)!);

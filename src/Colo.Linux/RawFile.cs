@@ -166,9 +166,7 @@ public sealed class RawFile : ILocalDisk
         return Submit(request);
     }
 
-    /// <summary>
-    /// Extends the file with zeroes or truncates it. Durable after the next flush. Do not call it while the disk is served.
-    /// </summary>
+    /// <summary>Durable after the next flush. Do not call it while the disk is served.</summary>
     public BlockStatus SetLength(long newLengthBytes)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(newLengthBytes);
@@ -220,7 +218,6 @@ public sealed class RawFile : ILocalDisk
         }
     }
 
-    /// <summary>Fails queued requests with Shutdown, waits for running ones, then closes and unlocks the file.</summary>
     public async ValueTask DisposeAsync()
     {
         closed = true;
@@ -303,9 +300,7 @@ public sealed class RawFile : ILocalDisk
         return task;
     }
 
-    /// <summary>
-    /// With O_DIRECT, changes of the same block are serialised. Otherwise a read-modify-write could undo an adjacent write.
-    /// </summary>
+    /// <summary>With O_DIRECT, serialises changes of one block, because a read-modify-write could undo an adjacent write.</summary>
     private ValueTask<BlockStatus> SubmitChange(IoRequest request)
     {
         if (facts.ReadPath != ReadPath.Direct)
@@ -404,7 +399,6 @@ public sealed class RawFile : ILocalDisk
 
 public sealed record RawFileOptions
 {
-    /// <summary>Takes a shared lock. Writes fail with NotPermitted.</summary>
     public bool ReadOnly { get; init; }
 
     /// <summary>Bypasses the page cache with O_DIRECT. Every request then runs on a worker.</summary>

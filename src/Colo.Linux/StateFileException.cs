@@ -4,7 +4,6 @@ public enum StateFileError
 {
     Io,
 
-    /// <summary>Length or checksum is wrong: a torn write or bit rot.</summary>
     Torn,
 
     WrongKind,

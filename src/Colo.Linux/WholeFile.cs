@@ -32,9 +32,7 @@ public static class WholeFile
         FillReserve(path, reserveBytes);
     }
 
-    /// <summary>
-    /// Creates the reserve if it is missing. Writes zeroes, because writing to a preallocated extent may still need space.
-    /// </summary>
+    /// <summary>Writes zeroes, because writing to a preallocated extent may still need space.</summary>
     public static void FillReserve(string path, int reserveBytes)
     {
         FileInfo reserve = new(Reserve(path));

@@ -22,10 +22,9 @@ public sealed record NamedDescriptors(string Name, IReadOnlyList<SafeFileHandle>
 }
 
 /// <summary>
-/// A unix socket that passes descriptors from process to process (SCM_RIGHTS). All calls block. What was sent arrives even if the sender
-/// dies at once.
+/// A blocking Seqpacket socket that passes descriptors (SCM_RIGHTS). A sent message arrives even if the sender dies at once. Takes
+/// ownership of the socket.
 /// </summary>
-/// <param name="socket">A Seqpacket socket. This instance takes ownership.</param>
 public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 {
     /// <summary>Limit per message. The kernel accepts 253.</summary>

@@ -4,11 +4,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>
-/// A descriptor of /dev/fuse, for reading the kernel's requests and writing the replies. The file system exists until the last descriptor
-/// in any process is closed.
-/// </summary>
-/// <param name="descriptor">Owned.</param>
+/// <summary>Owns a descriptor of /dev/fuse. The file system exists until the last descriptor in any process is closed.</summary>
 public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
 {
     /// <summary>FUSE_INT_REQ_BIT marks the reply to an interrupt request.</summary>
@@ -79,12 +75,11 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
             // ENOENT: the file system has ended, and with it the request.
             if (Libc.Writev(descriptor, vectors, body.IsEmpty ? 1 : 2) < 0 && Marshal.GetLastPInvokeError() != Errno.ENOENT)
             {
-                throw Errno.LastError($"/dev/fuse refuses an answer of {body.Length} bytes");
+                throw Errno.LastError($"/dev/fuse rejected a reply of {body.Length} bytes");
             }
         }
     }
 
-    /// <summary>True if the kernel still waits for the reply to this request.</summary>
     public bool IsWaiting(ulong unique)
     {
         // Probe with a reply to an interrupt request. The kernel returns ENOENT if the request does not exist.

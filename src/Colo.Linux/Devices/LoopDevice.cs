@@ -5,9 +5,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>
-/// A loop device of this machine: a block device whose content is a file. It outlives the process that attached the file.
-/// </summary>
+/// <summary>A loop device. It outlives the process that attached its file.</summary>
 public readonly record struct LoopDevice(int Number)
 {
     /// <summary>The default of max_ratio.</summary>
@@ -75,9 +73,7 @@ public readonly record struct LoopDevice(int Number)
         }
     }
 
-    /// <summary>
-    /// Detaches the file, or has the kernel do it when the last user closes the device. A device without a file stays as it is.
-    /// </summary>
+    /// <summary>If the device is open, the kernel detaches the file at the last close. Succeeds if no file is attached.</summary>
     public unsafe void Detach()
     {
         // The device would keep the limit for its next user.

@@ -5,8 +5,8 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.Linux.Devices;
 
 /// <summary>
-/// Memory that outlives the process: a file without a name (memfd), whose descriptor another process can hold. All its pages are present,
-/// writable and locked in memory from the start, so that no access to them ever causes a page fault.
+/// A memfd, which outlives this process if another one holds its descriptor. Its pages are present, writable and locked from the start, so
+/// no access causes a page fault.
 /// </summary>
 public sealed unsafe class SharedMemory : MemoryManager<byte>
 {
@@ -43,7 +43,6 @@ public sealed unsafe class SharedMemory : MemoryManager<byte>
 
     public SafeFileHandle File { get; }
 
-    /// <summary>Creates zeroed memory. The name is shown in /proc.</summary>
     public static SharedMemory Create(string name, int lengthBytes)
     {
         int fd = Libc.MemfdCreate(name, Constants.MFD_CLOEXEC);

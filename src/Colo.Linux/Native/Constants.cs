@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Linux.Native;
 
-/// <summary>Kernel constants for x86-64 and arm64.</summary>
 internal static class Constants
 {
     public const int O_RDONLY = 0;

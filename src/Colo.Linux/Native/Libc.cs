@@ -3,9 +3,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux.Native;
 
-/// <summary>
-/// System calls that .NET does not expose (glibc 2.28 or newer). None suppresses the GC transition, because they may block.
-/// </summary>
+/// <summary>Requires glibc 2.28. No call suppresses the GC transition, because they may block.</summary>
 internal static unsafe partial class Libc
 {
     private const string Library = "libc";

@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 
 namespace Colo.Linux.Native;
 
-/// <summary>struct iovec.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal unsafe struct IoVector
 {
