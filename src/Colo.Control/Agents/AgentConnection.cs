@@ -7,9 +7,7 @@ using Grpc.Net.Client;
 
 namespace Colo.Control;
 
-/// <summary>
-/// gRPC to one agent: <c>unix:/path</c>, or <c>host:port</c> with or without TLS. Each call has a deadline; nothing here retries.
-/// </summary>
+/// <summary>gRPC to one agent at <c>unix:/path</c> or <c>host:port</c>. Each call has a deadline and is not retried.</summary>
 public sealed class AgentConnection : IDisposable
 {
     private const string UnixPrefix = "unix:";
@@ -22,11 +20,8 @@ public sealed class AgentConnection : IDisposable
 
     private readonly GrpcChannel channel;
 
-    /// <param name="tls">
-    /// TLS is off if this is null or the address is a unix socket. <see cref="AgentTls"/> creates per-node options that follow certificate
-    /// rotation.
-    /// </param>
-    /// <param name="received">Gets the size of each message before it is checked or parsed.</param>
+    /// <param name="tls">TLS is off if this is null or the address is a unix socket.</param>
+    /// <param name="received">Gets each message's size before parsing.</param>
     public AgentConnection(string address, SslClientAuthenticationOptions? tls = null, Action<int>? received = null)
     {
         Address = address;

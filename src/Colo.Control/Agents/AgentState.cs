@@ -2,9 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// The latest reports of one agent. It outlives the connection, so a change of address does not reset the timeout. Thread-safe.
-/// </summary>
+/// <summary>One agent's latest reports. Outlives the connection, so a new address does not reset the timeout. Thread-safe.</summary>
 internal sealed class AgentState(string node, TimeProvider time, ReportBytes allBytes, Action<AgentChange> changed)
 {
     private readonly Lock guard = new();

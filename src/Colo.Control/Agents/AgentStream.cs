@@ -114,7 +114,6 @@ internal sealed class AgentStream : IAsyncDisposable
         }
     }
 
-    /// <returns>The reason that the stream ended.</returns>
     private async Task<string> FollowAsync(CancellationToken token)
     {
         try

@@ -18,10 +18,8 @@ public sealed record AgentTls(Func<CertificateSet> Own)
     /// <summary>An agent's certificate must have one of these DNS names, optionally prefixed with its node. * allows any name.</summary>
     public IReadOnlyCollection<string> AgentNames { get; init; } = [CertificateNames.Agent];
 
-    /// <summary>Refuses certificates that name no node.</summary>
     public bool NodeNamesRequired { get; init; }
 
-    /// <summary>Options that accept only the agent of this node.</summary>
     public SslClientAuthenticationOptions For(string node) => new()
     {
         CertificateChainPolicy = CertificateSet.OfflinePolicy(),

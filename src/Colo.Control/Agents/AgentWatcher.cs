@@ -57,13 +57,11 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     /// <summary>Closes the connection. The time since the last heartbeat keeps counting.</summary>
     public void Remove(string node) => Disconnect(node, "its address is unknown");
 
-    /// <summary>Records an indirect heartbeat, such as a renewed Lease.</summary>
     public void HeardFrom(string node) => StateOf(node).RecordIndirectHeartbeat();
 
     /// <summary>Records whether the agent's Lease announces a shutdown. This is not a heartbeat.</summary>
     public void SetStopping(string node, bool isStopping) => StateOf(node).SetStopping(isStopping);
 
-    /// <summary>An unknown node is reported as unreachable and without volumes.</summary>
     public AgentNode Describe(string node) => StateOf(node).Describe();
 
     public bool NodesAreClaims => true;
@@ -148,10 +146,9 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     }
 }
 
-/// <summary>A node as its agent describes it.</summary>
-/// <param name="Address">The last known address.</param>
-/// <param name="Fault">The error of the last attempt. Null if the agent is reachable or has not been contacted.</param>
-/// <param name="Status">Null: the agent never reported.</param>
-/// <param name="Volumes">The last report. It may be outdated if the agent is unreachable.</param>
+/// <summary>
+/// The last report of a node's agent. It may be outdated. Status is null if the agent never reported. Fault is null if the agent is
+/// reachable or has not been contacted.
+/// </summary>
 public sealed record AgentNode(
     string Node, string? Address, bool Answers, TimeSpan SilentFor, string? Fault, NodeStatus? Status, IReadOnlyList<VolumeStatus> Volumes);

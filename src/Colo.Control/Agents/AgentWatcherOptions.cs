@@ -2,13 +2,11 @@ namespace Colo.Control;
 
 public sealed record AgentWatcherOptions
 {
-    /// <summary>Null: plain text.</summary>
     public AgentTls? Tls { get; init; }
 
     /// <summary>Timeout of an idle stream. Agents send a heartbeat every second. A hung agent is not detected sooner than this.</summary>
     public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromSeconds(2.5);
 
-    /// <summary>For agents that are outdated or have no free stream.</summary>
     public TimeSpan PollInterval { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);

@@ -14,7 +14,6 @@ public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffs
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
 
-    /// <summary>The agent announced its shutdown.</summary>
     public bool WasStopping { get; init; }
 }
 

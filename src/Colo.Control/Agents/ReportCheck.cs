@@ -92,7 +92,6 @@ internal static class ReportCheck
     /// <summary>Compares a reported number, which may have been clamped, with a value of the spec.</summary>
     public static bool Matches(long reported, long wanted) => Math.Min(reported, MaxNumber) == Math.Min(wanted, MaxNumber);
 
-    /// <summary>Also used for the error message of a failed agent call.</summary>
     public static string Cut(string text) => Printable.Of(text, MaxTextLength);
 
     /// <summary>Users open the endpoints that a status names. An endpoint that is not named after the volume is dropped.</summary>

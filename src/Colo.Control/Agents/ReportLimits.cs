@@ -10,9 +10,7 @@ namespace Colo.Control;
 /// <summary>Limits on reports, so that a compromised agent cannot exhaust the control plane's memory.</summary>
 internal static class ReportLimits
 {
-    /// <summary>
-    /// The status of one volume or of one node. An ordinary one has less than 1 KiB. Its longest part is the message of an error.
-    /// </summary>
+    /// <summary>An ordinary status of a volume or node has less than 1 KiB. Its longest part is an error message.</summary>
     public const int MaxStatusBytes = 16 << 10;
 
     /// <summary>Limit per message: one status for each volume (--max-volumes is at most 4,096), and one for the node.</summary>
@@ -36,18 +34,14 @@ internal static class ReportLimits
     /// <summary>Cache limit per agent: the size of one message with all its volumes.</summary>
     public const long MaxBytesPerAgent = MaxMessageBytes;
 
-    /// <summary>
-    /// Cache limit for all agents. In memory it takes about twice as much, which is half of the chart's limit for the operator.
-    /// </summary>
+    /// <summary>Cache limit for all agents. It takes about twice as much memory, which is half of the chart's limit.</summary>
     public const long MaxBytes = 128 << 20;
 
     /// <summary>Memory used by an empty status. Without it, empty statuses would not count toward the limits.</summary>
     public const int StatusOverheadBytes = 512;
 }
 
-/// <summary>
-/// Checks the replies of an agent before they are parsed: an empty status takes 2 bytes in a message and hundreds in memory.
-/// </summary>
+/// <summary>Checks replies before they are parsed: an empty status takes 2 bytes in a message and hundreds in memory.</summary>
 internal sealed class ReplyCheck(Action<int>? received) : Interceptor
 {
     /// <summary>gRPC caches state per method object, so reuse one object per method.</summary>

@@ -1,8 +1,6 @@
 namespace Colo.Control;
 
-/// <summary>
-/// A token bucket for the reports of one agent. An honest agent that is read slowly skips intermediate states. Thread-safe.
-/// </summary>
+/// <summary>A thread-safe token bucket for one agent. An honest agent that is read slowly skips intermediate states.</summary>
 internal sealed class ReportRate(TimeProvider time)
 {
     /// <summary>About 4,000 statuses. An agent sends up to four per second for a busy volume.</summary>

@@ -13,7 +13,6 @@ public readonly record struct ActionOutcome(bool Done, string Message)
     public static ActionOutcome Failure(string message) => new(false, message);
 }
 
-/// <summary>Executes planned actions by gRPC calls to the agents and compare-and-swap on the record. It makes no decisions.</summary>
 public sealed class ActionExecutor(string uid, ReplicatedVolume volume, ReconcilerOptions options, IAgents agents, IVolumeRecordStore store)
 {
     private ReplicatedVolumeSpec Spec => volume.Spec;
@@ -56,7 +55,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         }
     }
 
-    /// <summary>The node that runs the action. Null: the action changes the record.</summary>
     public static string? NodeOf(VolumeAction action) => action switch
     {
         VolumeAction.PreparePrimary a => a.Node,
@@ -111,9 +109,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             : ActionOutcome.Failure("the record has changed; retrying");
     }
 
-    /// <summary>
-    /// If an older version wrote the record without its ID, the replicas still store the ID, and would refuse another one.
-    /// </summary>
+    /// <summary>An older version may have dropped the ID from the record. The replicas still store it and reject another one.</summary>
     private VolumeRecord WithId(VolumeRecord record, VolumeObservation seen)
     {
         if (record.RecordId.Length == 0)
@@ -306,7 +302,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         };
     }
 
-    /// <summary>The node's replication address. Polls the agent if it has not reported one yet.</summary>
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)
     {
         string address = seen.Agents.GetValueOrDefault(node)?.Status?.ReplicationAddress ?? "";

@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The location of a volume's record: a directory that all processes of one machine see, or the Kubernetes API.</summary>
 public sealed record ArbiterLocation
 {
     private readonly string directory;
@@ -17,12 +16,10 @@ public sealed record ArbiterLocation
     internal Arbiter ToAgent() => new() { Directory = directory, Kubernetes = kubernetes };
 }
 
-/// <summary>Settings that all volumes of a control plane share.</summary>
 public sealed record ReconcilerOptions
 {
     public required ArbiterLocation Arbiter { get; init; }
 
-    /// <summary>Serve the guest's disk on the agent's TCP listener as well.</summary>
     public bool GuestTcp { get; init; }
 
     /// <summary>Limits a call to a slow agent. Missing heartbeats reveal a hung agent much earlier.</summary>

@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Computes the delay until the next reconcile. If agents push their changes, only timers need a requeue.</summary>
 internal static class Requeue
 {
     private static readonly TimeSpan Progress = TimeSpan.FromSeconds(2);

@@ -33,7 +33,6 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node));
     }
 
-    /// <summary>How long the condition has held for the same subject.</summary>
     private TimeSpan Measure(ref (object? Subject, long Since) timer, bool holds, object? subject)
     {
         if (holds && subject is not null && subject.Equals(timer.Subject))

@@ -6,6 +6,5 @@ namespace Colo.Control;
 public sealed record VolumeObservation(
     VolumeRecord? Record, string? RecordFault, IReadOnlyList<ObservedReplica> Replicas, IReadOnlyDictionary<string, ObservedAgent> Agents)
 {
-    /// <summary>Null: the agent is unreachable or holds no replica.</summary>
     public VolumeStatus? StatusOf(string node) => Agents.GetValueOrDefault(node)?.Volume;
 }

@@ -2,14 +2,10 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// Reads the record of one volume and its agents' reports. Durations use this process's monotonic clock, never an agent's.
-/// </summary>
+/// <summary>Durations use this process's monotonic clock, never an agent's.</summary>
 public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStore store, TimeProvider time)
 {
-    /// <summary>
-    /// A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust these numbers.
-    /// </summary>
+    /// <summary>A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust them.</summary>
     private const long MaxTermsAhead = 10_000;
     private const long MaxRevisionsAhead = 1_000_000;
 
@@ -32,7 +28,6 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// </summary>
     public bool IsRecordConfirmed { get; private set; }
 
-    /// <summary>The newest record that was read or written here.</summary>
     public VolumeRecord? NewestRecord { get; private set; }
 
     internal StallTimers Timers { get; } = new(time);

@@ -8,7 +8,6 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <summary>Nodes that have a finalizer on the volume. They may hold a replica even if the record does not name them.</summary>
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
-    /// <summary>See <see cref="VolumeInput.Candidates"/>: complete, or null.</summary>
     public IReadOnlyList<NodeFacts>? Candidates { get; init; }
 
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
@@ -27,7 +26,6 @@ public enum RequestVerb
 /// <summary>The result of a user's request. The caller removes the request from the intent.</summary>
 public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message);
 
-/// <summary>A log entry: the state of the volume, or the result of an action.</summary>
 public sealed record ReconcileEvent(string Kind, string Message, bool Failed = false);
 
 /// <summary>The result of planning. Nothing has been changed yet.</summary>

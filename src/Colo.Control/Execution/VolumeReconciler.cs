@@ -25,7 +25,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
         observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: false, token);
 
-    /// <summary>Decides what to do. If cached reports are not enough for that decision, polls the agents and decides again.</summary>
     public async Task<ReconcileDecision> PlanAsync(ReconcileRequest request, VolumeObservation seen, CancellationToken token)
     {
         VolumeInput input = ToInput(request, seen);
@@ -58,7 +57,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         return new(plan, input, seen, status, RequestResults.Evaluate(request.Volume.Metadata.Name, plan, input));
     }
 
-    /// <summary>Runs the planned actions in order, unless the same actions failed recently.</summary>
     public async Task<VolumeOutcome> ExecuteAsync(ReconcileRequest request, ReconcileDecision decision, CancellationToken token)
     {
         if (decision.Plan is not { } plan)
@@ -198,9 +196,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private static bool IsDone(VolumePlan plan) => plan.Deletion is { } deletion && !deletion.Waiting.Any();
 
-    /// <summary>
-    /// Cancels the call if its agent or its pool is unavailable for the heartbeat timeout, because a failover may be due.
-    /// </summary>
+    /// <summary>Cancels the call if its agent or pool is unavailable for the heartbeat timeout, because a failover may be due.</summary>
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
     {
@@ -237,7 +233,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         lastFailure = message;
     }
 
-    /// <summary>Failed actions are retried with exponential backoff. A plan with other actions runs at once.</summary>
     private bool BacksOff(VolumePlan plan) => Remaining(plan) is not null;
 
     private TimeSpan? Remaining(VolumePlan plan) =>

@@ -4,7 +4,6 @@ namespace Colo.Control;
 
 public static class VolumeStatusBuilder
 {
-    /// <param name="guestSocket">Overrides the agent's socket path, unless null.</param>
     public static ReplicatedVolumeStatus Build(VolumePlan plan, VolumeInput input, VolumeObservation seen, string? guestSocket)
     {
         VolumeRecord? record = input.Record;
@@ -69,7 +68,6 @@ public static class VolumeStatusBuilder
         };
     }
 
-    /// <summary>Parses the agent's guest URI. Null: the agent does not serve the guest.</summary>
     public static (string Export, string Socket)? GuestOf(VolumeStatus? status)
     {
         const string prefix = "nbd+unix:///";

@@ -10,7 +10,6 @@ public static class CheckpointSchedule
     /// <summary>Minimum time before a failed checkpoint is retried.</summary>
     public static readonly TimeSpan ShortestGap = TimeSpan.FromMilliseconds(500);
 
-    /// <returns>The reason; null: not due.</returns>
     public static string? Due(ReplicatedVolumeSpec spec, bool asked, ObservedReplica primary, ObservedReplica secondary)
     {
         TimeSpan? interval = spec.EffectiveCheckpointInterval;

@@ -4,10 +4,8 @@ namespace Colo.Control;
 
 public enum NodeDeletionState
 {
-    /// <summary>The agent is reachable and gets a delete call.</summary>
     Asked,
 
-    /// <summary>The node is unreachable and may still hold a replica.</summary>
     Waiting,
 
     /// <summary>Unreachable for the whole grace period. The deletion continues and leaves the replica's files.</summary>

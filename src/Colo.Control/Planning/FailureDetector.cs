@@ -5,19 +5,14 @@ public enum PrimaryHealth
 {
     Alive,
 
-    /// <summary>The primary or its disk is unavailable, but the timeout has not expired.</summary>
     Suspect,
 
-    /// <summary>
-    /// The timeout expired, so a takeover may be tried. The primary may still be running. The record decides which node may write.
-    /// </summary>
+    /// <summary>A takeover may be tried. The primary may still be running, but the record decides which node may write.</summary>
     Dead,
 
-    /// <summary>The agent reports that it cannot serve this volume.</summary>
     Faulted,
 }
 
-/// <param name="Remaining">For Suspect: the time until the timeout expires.</param>
 public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Remaining, string Reason);
 
 /// <summary>
@@ -26,14 +21,10 @@ public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Rema
 /// </summary>
 public static class FailureDetector
 {
-    /// <summary>
-    /// The timeout is longer while replication is still connected. It is finite, because a frozen process keeps its connections open.
-    /// </summary>
+    /// <summary>A live replication connection extends the timeout. It stays finite, because a frozen process keeps connections.</summary>
     public const int TimeoutFactorWhileConnected = 2;
 
-    /// <summary>
-    /// Timeout after a graceful stop. A restart or upgrade takes longer than the heartbeat timeout, and guests wait for it.
-    /// </summary>
+    /// <summary>After a graceful stop. A restart takes longer than the heartbeat timeout, and guests wait for it.</summary>
     public static readonly TimeSpan RestartTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>

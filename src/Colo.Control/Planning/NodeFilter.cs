@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Rejects nodes that cannot hold a replica, and groups them by reason.</summary>
 internal sealed class NodeFilter
 {
     /// <summary>For this label, each node is its own topology domain, even if the node lacks the label.</summary>
@@ -15,7 +14,6 @@ internal sealed class NodeFilter
 
     public int Count => nodesOf.Values.Sum(n => n.Count);
 
-    /// <summary>The value of the label that replicas are spread over; null: the node has none.</summary>
     public static string? Domain(NodeFacts node, string topologyKey) =>
         node.Label(topologyKey) ?? (topologyKey == HostnameLabel ? node.Name : null);
 

@@ -8,7 +8,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
 
-    /// <summary>The time of the agent's last answer. Only for messages.</summary>
     public DateTimeOffset? LastSeen { get; init; }
 
     /// <summary>Uses a timestamp instead of a duration, because the message is read later.</summary>
@@ -28,10 +27,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The highest term that the replica has seen; 0: not reported.</summary>
     public long HighestTerm { get; init; }
 
-    /// <summary>The ID of the replica's record. Empty: unknown.</summary>
     public string RecordId { get; init; } = "";
 
-    /// <summary>The highest revision of the record that the replica has seen.</summary>
     public long RecordRevision { get; init; }
 
     /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it; null: unknown.</summary>
@@ -49,7 +46,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the error of the last attempt to attach the secondary, or empty.</summary>
     public string AttachFailure { get; init; } = "";
 
-    /// <summary>Acknowledgements of writes are being held.</summary>
     public bool Suspended { get; init; }
 
     public string SuspendedReason { get; init; } = "";
@@ -57,9 +53,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Progress of a running resync, from 0 to 1.</summary>
     public double? ResyncRatio { get; init; }
 
-    /// <summary>
-    /// Primary: describes the unreadable data that blocks the resync, and the remedy. Empty if the resync is not blocked.
-    /// </summary>
+    /// <summary>Primary: the unreadable data that blocks the resync, and the remedy. Otherwise empty.</summary>
     public string ResyncObstacle { get; init; } = "";
 
     /// <summary>Primary: the current resync rate limit. 0: unlimited. Null: unknown.</summary>
@@ -77,18 +71,14 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <inheritdoc cref="VolumeStatus.CannotRepair"/>
     public bool CannotRepair { get; init; }
 
-    /// <inheritdoc cref="VolumeStatus.RejectsSecondary"/>
     public bool RejectsSecondary { get; init; }
 
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
-    /// <summary>
-    /// While detached or resyncing: the generation ID of the complete content that the replica can serve. Empty: unknown or none.
-    /// </summary>
+    /// <summary>While detached or resyncing: the generation ID of the complete content. Empty: unknown or none.</summary>
     public string Content { get; init; } = "";
 
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
@@ -113,10 +103,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: checkpoints completed under this term. Before the first, a resynced secondary has no older state.</summary>
     public long Checkpoints { get; init; }
 
-    /// <summary>Secondary: its buffer passed the high-water mark.</summary>
     public bool CheckpointWanted { get; init; }
 
-    /// <summary>Time since the last observed or attempted checkpoint, whichever is later.</summary>
     public TimeSpan SinceCheckpoint { get; init; }
 
     /// <summary>One of the seven replication errors, a fault, or null.</summary>
@@ -127,9 +115,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public string? Pool { get; init; }
 
-    /// <summary>
-    /// Time that the agent has been reachable without this replica, by the observer's clock. Zero if it has the replica or is unreachable.
-    /// </summary>
+    /// <summary>How long the agent has been reachable without this replica, by the observer's clock.</summary>
     public TimeSpan MissingFor { get; init; }
 
     /// <summary>Time that the volume's pool has been failing its probe, by the observer's clock. Null if it is not failing.</summary>
@@ -141,7 +127,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public bool IsSecondaryOf(long term) => Answers && Role == Role.Secondary && Term == term;
 
-    /// <summary>True if the replica accepts guest writes, or will resume accepting them.</summary>
     public bool Serves => Role == Role.Primary &&
         State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded or ReplicaState.FailingOver
             or ReplicaState.FailoverFailed or ReplicaState.Done;

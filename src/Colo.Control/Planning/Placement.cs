@@ -5,10 +5,7 @@ namespace Colo.Control;
 /// <summary>Chooses the nodes of a volume. The same facts and UID give the same answer.</summary>
 public static class Placement
 {
-    /// <summary>
-    /// Nodes of one zone fail together. So placement prefers different zones, in addition to different values of
-    /// <see cref="PlacementSpec.TopologyKey"/>.
-    /// </summary>
+    /// <summary>Nodes of one zone fail together, so placement prefers different zones, whatever the topology key.</summary>
     public const string ZoneLabel = "topology.kubernetes.io/zone";
 
     /// <summary>Chooses by name only, for `coloctl local`.</summary>

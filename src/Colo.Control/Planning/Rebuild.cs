@@ -4,7 +4,6 @@ namespace Colo.Control;
 
 public enum RebuildStep
 {
-    /// <summary>The rebuild cannot start. Nothing was changed.</summary>
     Refused,
 
     /// <summary>The primary detaches the copy and records it as Stale.</summary>
@@ -13,17 +12,13 @@ public enum RebuildStep
     /// <summary>The primary copies all blocks. Meanwhile the secondary keeps its previous content, if that fits into its buffer.</summary>
     Fill,
 
-    /// <summary>
-    /// The copy is damaged, or may have writes that the primary lacks. Its agent sets it aside. It is then resynced like a new secondary.
-    /// </summary>
+    /// <summary>The copy is damaged, or may have writes that the primary lacks. A new one replaces it.</summary>
     SetAside,
 }
 
 public sealed record RebuildProgress(RebuildStep Step, string Reason);
 
-/// <summary>
-/// Plans a requested full resync. The old content is not deleted first, because it may be the only complete copy if the primary fails.
-/// </summary>
+/// <summary>A full resync keeps the old content, which may be the only complete copy if the primary fails.</summary>
 internal static class Rebuild
 {
     /// <summary>Call this only while the primary serves under the record's term.</summary>

@@ -12,9 +12,7 @@ internal static class RecordRecovery
     /// <summary>A former leader that wakes up exits within this time. It may not know of a failover to the secondary.</summary>
     private static readonly TimeSpan FormerLeaderTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>
-    /// True if the stored record is older than the known one, or was edited by hand. An edit that only takes InSync away is harmless.
-    /// </summary>
+    /// <summary>True if the stored record is older than the known one, or was edited. Only removing InSync is a harmless edit.</summary>
     public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
         known?.Revision > stored.Revision
         || (known is { Revision: > 0 } && known.Revision == stored.Revision
@@ -130,9 +128,7 @@ internal static class RecordRecovery
         return Wait(input, $"{claim}, which the record does not confirm. {ReportTrust.Advice(input, consent)}") with { Consent = consent };
     }
 
-    /// <summary>
-    /// The primary serves, and the newest known record has no other copy in sync. So no other node can have been promoted.
-    /// </summary>
+    /// <summary>The primary serves, and the newest known record has no other copy in sync. So no other node was promoted.</summary>
     private static bool HasNewestCopy(VolumeInput input, ObservedReplica primary) =>
         primary is { Serves: true, RecordedSecondary: SecondaryState.Stale or SecondaryState.Syncing or SecondaryState.None }
         && primary.RecordRevision >= NewestRevision(input);

@@ -45,12 +45,10 @@ public static class Replacement
         && input.Stalls.SecondaryUnfilled >= limit && input.Stalls.SecondaryUnfilled >= ShortestUnfilled
         && !IsAttached(primary) && !primary.RejectsSecondary && secondary is not null && Rebuild.Descends(primary, secondary);
 
-    /// <summary>Its agent is unreachable, or its pool fails its probe.</summary>
     private static bool StaysAway(ObservedReplica? secondary, Stalls stalls, TimeSpan replaceAfter) =>
         replaceAfter > TimeSpan.Zero && secondary is not null
         && (secondary.PoolFailingFor >= replaceAfter || secondary.SilentFor >= replaceAfter || stalls.SecondaryUnreachable >= replaceAfter);
 
-    /// <summary>The node of the new copy. If the result is null, <paramref name="refusal"/> says why.</summary>
     public static string? Target(VolumeInput input, VolumeRecord record, out string refusal)
     {
         try
@@ -65,9 +63,7 @@ public static class Replacement
         }
     }
 
-    /// <summary>
-    /// Detaches before it changes the record. Otherwise the primary would record the old secondary again at the end of a resync.
-    /// </summary>
+    /// <summary>Detaches first. Otherwise the primary would record the old secondary again at the end of a resync.</summary>
     public static VolumeAction Step(VolumeRecord record, ObservedReplica primary, string target, string reason) =>
         IsAttached(primary)
             ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
@@ -80,7 +76,6 @@ public static class Replacement
 
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
-    /// <summary>Deletes the replicas on nodes that the record does not name.</summary>
     public static IEnumerable<VolumeAction> Leftovers(VolumeInput input, VolumeRecord record) =>
         from node in input.Nodes
         where node.Answers && node.Node != record.Primary && node.Node != record.Secondary

@@ -2,9 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// Validates a spec that the API server may have accepted. An old server evaluates no rules, and a rule may be newer than the volume.
-/// </summary>
+/// <summary>The API server may have accepted an invalid spec, for example if a rule is newer than the volume.</summary>
 public static class SpecValidation
 {
     /// <summary>Lists all violations in one sentence. Null if the spec is valid.</summary>

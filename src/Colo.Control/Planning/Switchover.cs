@@ -2,10 +2,8 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The steps of a planned change of primary, in their order.</summary>
 public enum SwitchoverStep
 {
-    /// <summary>The switchover cannot start. Nothing was changed.</summary>
     NotReady,
 
     /// <summary>The primary takes a checkpoint and stops acknowledging writes. All acknowledged writes are on both replicas.</summary>

@@ -53,9 +53,7 @@ internal static class Takeover
             ? [new VolumeAction.StartSecondary(candidate.Node, candidate.Term, WithoutResync: true)]
             : [];
 
-    /// <summary>
-    /// During a resync the newest data on the disk is incomplete. The previous content is complete, and is its last checkpoint.
-    /// </summary>
+    /// <summary>During a resync, only the previous content is complete. It is the replica's last checkpoint.</summary>
     public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>
         candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
 

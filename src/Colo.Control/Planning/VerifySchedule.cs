@@ -2,10 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// Schedules verifies: on request, and once per interval. Each volume has its own offset in the interval, so that a node's volumes do not
-/// start together.
-/// </summary>
+/// <summary>Each volume has its own offset in the interval, so that a node's volumes do not start together.</summary>
 public static class VerifySchedule
 {
     /// <summary>Maximum delay after an incomplete verify. The delay avoids constantly rereading an unreadable copy.</summary>
@@ -44,7 +41,6 @@ public static class VerifySchedule
         return input.Verify is not { State: not VerifyState.Completed, Ended: { } ended } || input.Now - ended >= retry;
     }
 
-    /// <summary>The latest time at which a verify of this volume was due.</summary>
     private static DateTimeOffset LatestMoment(string uid, TimeSpan interval, DateTimeOffset now)
     {
         long offset = (long)(interval.Ticks * (Placement.StableHash(uid, "verify") / (uint.MaxValue + 1.0)));

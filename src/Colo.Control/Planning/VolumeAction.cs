@@ -9,7 +9,6 @@ public abstract record VolumeAction
     {
     }
 
-    /// <summary>Writes the first record, if there is still none. It gets a random ID.</summary>
     public sealed record CreateRecord(VolumeRecord Record) : VolumeAction;
 
     /// <summary>Replaces the record by compare-and-swap. Adds an ID if the record has none.</summary>
@@ -28,13 +27,9 @@ public abstract record VolumeAction
     /// <param name="WithoutResync">The replica will be promoted with its current content.</param>
     public sealed record StartSecondary(string Node, long Term, bool WithoutResync = false) : VolumeAction;
 
-    /// <param name="IsFull">Copy all blocks, not only the changed ones.</param>
     public sealed record StartPrimary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
-    /// <summary>
-    /// The primary connects to a started secondary and resyncs it. It decides which blocks to copy, unless the resync is full.
-    /// </summary>
-    /// <param name="IsFull">As for <see cref="StartPrimary"/>.</param>
+    /// <summary>The primary connects to a started secondary and resyncs it.</summary>
     public sealed record AttachSecondary(string Node, long Term, string SecondaryNode, bool IsFull = false) : VolumeAction;
 
     /// <summary>The primary records Stale before it acknowledges another write.</summary>
@@ -51,9 +46,7 @@ public abstract record VolumeAction
 
     public sealed record Checkpoint(string Node, long Term, string Reason) : VolumeAction;
 
-    /// <summary>Starts a verify, or applies the spec's rate limit to the running one.</summary>
-    /// <param name="Id">If it is empty, the agent chooses an ID.</param>
-    /// <param name="IsRequested">The action answers a user request.</param>
+    /// <summary>Starts a verify, or applies the spec's rate limit to the running one. An empty ID lets the agent choose one.</summary>
     public sealed record Verify(string Node, long Term, string Id = "", bool IsRequested = false) : VolumeAction;
 
     /// <summary>Checks that the candidate can serve as primary now. If the check fails, the record stays unchanged.</summary>
@@ -71,12 +64,9 @@ public abstract record VolumeAction
     /// </param>
     public sealed record Promote(string Node, long Term, RecoveryPoint RecoveryPoint, bool WaitForSecondary = false) : VolumeAction;
 
-    /// <summary>Stops acknowledging writes. All acknowledged writes are on both replicas.</summary>
     public sealed record HoldWrites(string Node, long Term) : VolumeAction;
 
-    /// <param name="Record">
-    /// The record that the decision is based on. The replica refuses if it has seen a newer one. Null: the volume itself is being deleted.
-    /// </param>
+    /// <param name="Record">The basis of the decision. A replica that saw a newer one refuses. Null if the volume is deleted.</param>
     public sealed record DeleteReplica(string Node, long Term, VolumeRecord? Record) : VolumeAction;
 
     public sealed record DeleteRecord : VolumeAction;

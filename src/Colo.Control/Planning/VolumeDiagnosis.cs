@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>Determines the <see cref="VolumeState"/> of a volume that has a record, and keeps the findings that the plan needs.</summary>
 internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primary, ObservedReplica? Secondary, PrimaryVerdict Verdict)
 {
     /// <summary>The state if the spec were valid. The phase is derived from it.</summary>
@@ -14,7 +13,6 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
     public FailoverDecision? Failover { get; private init; }
 
-    /// <summary>The copy that a forced failover promotes.</summary>
     public ObservedReplica? CompleteCopy { get; private init; }
 
     public RebuildProgress? Rebuild { get; private init; }
@@ -23,7 +21,6 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
     public string? ReplacementNode { get; private init; }
 
-    /// <summary>Why the secondary cannot move although it should. Otherwise empty.</summary>
     public string ReplacementRefusal { get; private init; } = "";
 
     public string? SpecFault { get; private init; }
@@ -59,7 +56,6 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         return found.WithSpec(input, record);
     }
 
-    /// <summary>A change of primary has priority over all other states.</summary>
     private static VolumeState? DiagnoseTakeover(
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, PrimaryVerdict verdict,
         SwitchoverProgress? switchover, FailoverDecision? failover)

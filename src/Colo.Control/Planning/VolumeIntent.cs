@@ -10,17 +10,14 @@ public sealed record VolumeIntent
     /// <summary>A request expires if it does not start within this time, because the user may have acted otherwise by then.</summary>
     public static readonly TimeSpan RequestLifetime = TimeSpan.FromMinutes(1);
 
-    /// <summary>The target node of a lossless switchover.</summary>
     public string? SwitchOverTo { get; init; }
 
     public FailoverRequest? Failover { get; init; }
 
     public bool Checkpoint { get; init; }
 
-    /// <summary>The node whose replica gets a full resync.</summary>
     public string? Resync { get; init; }
 
-    /// <summary>The ID of the requested verify, or null.</summary>
     public string? Verify { get; init; }
 
     public bool Delete { get; init; }

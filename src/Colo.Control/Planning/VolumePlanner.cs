@@ -2,13 +2,9 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>
-/// A pure function from spec, record and observations to the next actions. It has no state, so the control plane may crash between any two
-/// actions.
-/// </summary>
+/// <summary>A pure function without state, so the control plane may crash between any two actions.</summary>
 public static class VolumePlanner
 {
-    /// <summary>Delays until the next reconcile: during an operation, and otherwise.</summary>
     public static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(100);
     public static readonly TimeSpan IdleRecheck = TimeSpan.FromMilliseconds(500);
 
@@ -113,7 +109,6 @@ public static class VolumePlanner
         };
     }
 
-    /// <summary>The next update that may wait until the plan has no other action, or null.</summary>
     private static VolumeAction? Maintenance(ReplicatedVolumeSpec spec, VolumeRecord record, VolumeDiagnosis diagnosis, bool isInSync)
     {
         (ObservedReplica primary, ObservedReplica? secondary) = (diagnosis.Primary, diagnosis.Secondary);
@@ -268,7 +263,6 @@ public static class VolumePlanner
         record.SecondaryState == SecondaryState.InSync && primary is { Connected: true, Serves: true } && primary.IsPrimaryOf(record.Term)
         && secondary is { Answers: true } && secondary.PoolFailingFor >= spec.Failover.HeartbeatTimeout.Value;
 
-    /// <summary>Null if the agent is unreachable or there is nothing to open.</summary>
     private static VolumeAction.PreparePrimary? OpenPrimary(VolumeInput input, VolumeDiagnosis diagnosis) =>
         diagnosis.Verdict.Health == PrimaryHealth.Faulted
         && diagnosis.Primary is

@@ -2,13 +2,11 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>The states that <see cref="VolumePlanner"/> distinguishes. README.md describes each one.</summary>
 public enum VolumeState
 {
     Unrecorded,
     Unplaced,
 
-    /// <summary>The record is missing, or is older than the replicas.</summary>
     RecordLost,
     Deleting,
     SwitchingOver,
@@ -29,7 +27,6 @@ public enum VolumeState
     Syncing,
     LinkBroken,
 
-    /// <summary>Both replicas are in sync, but the recovery point is LastCheckpoint and the secondary has no checkpoint.</summary>
     CheckpointMissing,
     Protected,
 }
@@ -40,7 +37,6 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 {
     public VolumePhase Phase { get; init; }
 
-    /// <summary>Nodes that were chosen to create a copy.</summary>
     public IEnumerable<string> NewCopies => Actions.SelectMany(action => (State, action) switch
     {
         (VolumeState.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
@@ -54,10 +50,8 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Reopens copies if the one that should serve refuses. Each action runs, even if another fails.</summary>
     public IReadOnlyList<VolumeAction> IfRefused { get; init; } = [];
 
-    /// <summary>Null: no switchover was requested.</summary>
     public SwitchoverProgress? Switchover { get; init; }
 
-    /// <summary>Null: no failover was requested.</summary>
     public FailoverDecision? Failover { get; init; }
 
     /// <summary>Null: no resync was requested, or another operation has priority.</summary>
@@ -73,7 +67,6 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     public UnappliedSpec? Unapplied { get; init; }
 }
 
-/// <param name="Reason">One word in CamelCase.</param>
 public sealed record UnappliedSpec(string Reason, string Message)
 {
     public const string InvalidSpec = "InvalidSpec";
