@@ -9,7 +9,6 @@ internal sealed class ErrorLatch(TimeProvider time, IReplicationObserver observe
 
     public LatchedError? First => Volatile.Read(ref first);
 
-    /// <returns>The latched error, which may be an earlier one.</returns>
     public LatchedError Report(ReplicationError number, BlockStatus status, string message)
     {
         LatchedError error = new(number, status, message, time.GetUtcNow());

@@ -8,15 +8,12 @@ namespace Colo.Replication;
 /// </summary>
 public interface IReplicationLink : IBlockDevice
 {
-    /// <summary>The secondary's node name in the volume record.</summary>
     string PeerNode { get; }
 
     /// <summary>True if a checkpoint travels in order with the requests, so that the primary need not drain them.</summary>
     bool CarriesCheckpoints { get; }
 
-    /// <summary>
-    /// Completes with the reason when the connection is lost. If a link cannot detect that, the next forward fails or times out instead.
-    /// </summary>
+    /// <summary>Completes with the reason. If a link cannot detect its loss, the next forward fails or times out instead.</summary>
     Task<string> Lost => NeverLost.Instance;
 
     /// <summary>The secondary's error message for the last failed checkpoint. Null if it sent only a status.</summary>
@@ -37,17 +34,10 @@ public interface IReplicationLink : IBlockDevice
     /// <exception cref="ReplicationException">The secondary does not answer.</exception>
     ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) => new((LineageReport?)null);
 
-    /// <summary>
-    /// Sends the announcement and returns when the secondary has stored it. Not called if the secondary keeps no lineage.
-    /// </summary>
-    /// <exception cref="ReplicationException">The secondary rejects it or does not answer.</exception>
+    /// <summary>Returns when the secondary has stored the announcement, or throws. Not called if the secondary keeps no lineage.</summary>
     ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => ValueTask.CompletedTask;
 
-    /// <summary>
-    /// Opens a <see cref="ChecksumDevice"/> of the secondary disk, which the caller disposes. Null if the secondary has none (QEMU, an
-    /// older agent).
-    /// </summary>
-    /// <exception cref="ReplicationException">The secondary does not answer, or refuses.</exception>
+    /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
     private static class NeverLost

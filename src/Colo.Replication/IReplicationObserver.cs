@@ -22,7 +22,6 @@ public interface IReplicationObserver
     {
     }
 
-    /// <summary>The primary has changed the volume record or read a newer one.</summary>
     void RecordChanged(VolumeRecord record)
     {
     }
@@ -36,12 +35,10 @@ public interface IReplicationObserver
     {
     }
 
-    /// <summary>The secondary has saved old content to the hidden disk.</summary>
     void CopiedBeforeWrite(long bytes)
     {
     }
 
-    /// <summary>A resync has started, progressed or ended. Primary only.</summary>
     void ResyncChanged(ResyncProgress progress)
     {
     }

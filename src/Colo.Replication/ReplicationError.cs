@@ -14,20 +14,16 @@ public enum ReplicationError
     /// <summary>The old content could not be saved before a write; that write did not happen.</summary>
     Backup = 3,
 
-    /// <summary>I/O on the secondary disk failed.</summary>
     SecondaryDisk = 4,
 
     /// <summary>I/O on the active disk failed. The secondary VM gets the error.</summary>
     ActiveDisk = 5,
 
-    /// <summary>Hidden and active disk could not be emptied; the checkpoint fails.</summary>
     MakeEmpty = 6,
 
-    /// <summary>The buffer could not be committed into the secondary disk.</summary>
     FailoverCommit = 7,
 }
 
-/// <summary>The first error since the last checkpoint.</summary>
 public sealed record LatchedError(ReplicationError Number, BlockStatus Status, string Message, DateTimeOffset When)
 {
     public override string ToString() => $"error {(int)Number} ({Number}): {Message}";

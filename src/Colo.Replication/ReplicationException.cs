@@ -2,10 +2,8 @@ namespace Colo.Replication;
 
 public enum ReplicationFault
 {
-    /// <summary>The call carries a lower term than this node has seen.</summary>
     StaleTerm,
 
-    /// <summary>A newer term exists: this replica no longer serves.</summary>
     Superseded,
 
     /// <summary>The call is not allowed in the present state; the message names what is missing.</summary>
@@ -14,19 +12,16 @@ public enum ReplicationFault
     /// <summary>Disks that do not belong together (lengths differ, cannot be emptied).</summary>
     Mismatch,
 
-    /// <summary>The secondary's content is unknown or newer. It is overwritten only at the user's request.</summary>
     Unrelated,
 
     /// <summary>The record says InSync, but the secondary is not. It must be recorded as Stale and resynced.</summary>
     NeedsResync,
 
-    /// <summary>The checkpoint did not happen. <see cref="ReplicationException.Error"/> has the latched error.</summary>
     CheckpointFailed,
 
     /// <summary>The arbiter did not answer, or refused; try again.</summary>
     Arbiter,
 
-    /// <summary>A <see cref="ReplicationError"/> ended the call.</summary>
     Failed,
 }
 

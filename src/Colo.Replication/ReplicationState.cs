@@ -39,10 +39,8 @@ public enum ReplicationEvent
     CommitRepeated,
 }
 
-/// <summary>The state machine of <see cref="ReplicationState"/>.</summary>
 public static class ReplicationTransitions
 {
-    /// <exception cref="ReplicationException"><see cref="ReplicationFault.WrongState"/> if the state does not allow the event.</exception>
     public static ReplicationState Next(ReplicationState state, ReplicationEvent what) => (state, what) switch
     {
         (ReplicationState.None, ReplicationEvent.Start or ReplicationEvent.Rebuild) => ReplicationState.Running,

@@ -45,9 +45,7 @@ public sealed class ActivityLog
     internal static BlockRange RangeOf(int extent, long lengthBytes) =>
         BlockRange.FromTo((long)extent * ExtentBytes, Math.Min((long)(extent + 1) * ExtentBytes, lengthBytes));
 
-    /// <summary>
-    /// True if all extents of the range are hot. They stay logged for this write, which must already be in flight or marked.
-    /// </summary>
+    /// <summary>True if all extents are hot. They stay logged for this write, which must already be in flight or marked.</summary>
     internal bool TryTouch(BlockRange range)
     {
         int last = (int)((range.End - 1) / ExtentBytes);

@@ -24,7 +24,6 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
 
     public DirtyBitmap Dirty { get; } = new(lengthBytes, GrainBytes);
 
-    /// <summary>The number of the only attachment that may clear bits.</summary>
     public long Attachment => Volatile.Read(ref attachment);
 
     public async ValueTask LoadAsync()
@@ -98,7 +97,6 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         }
     }
 
-    /// <summary>Prevents earlier attachments from clearing bits.</summary>
     public void BeginAttachment()
     {
         lock (gate)

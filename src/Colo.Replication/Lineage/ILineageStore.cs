@@ -12,7 +12,6 @@ public interface ILineageStore
     /// <summary>The write is atomic, and durable on return.</summary>
     ValueTask WriteAsync(LineageRecord record);
 
-    /// <summary>Returns the numbers of the hot extents.</summary>
     ValueTask<IReadOnlyList<int>> ReadActivityAsync();
 
     /// <summary>Writes at most <see cref="ActivityLog.Capacity"/> numbers. The write is atomic, and durable on return.</summary>

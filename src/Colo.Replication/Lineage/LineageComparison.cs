@@ -1,15 +1,11 @@
 namespace Colo.Replication;
 
-/// <summary>The action needed to bring a secondary in sync with its primary.</summary>
 public enum LineageVerdict
 {
-    /// <summary>Both have the same generation. They differ at most in writes that were in flight at a crash.</summary>
     Same,
 
-    /// <summary>The maps of both sides hold every grain that differs.</summary>
     FromBitmap,
 
-    /// <summary>The secondary is new, or older than the start of the dirty map.</summary>
     Full,
 
     /// <summary>The secondary's content is unknown or newer. It is overwritten only at the user's request.</summary>

@@ -1,8 +1,6 @@
 namespace Colo.Replication;
 
-/// <summary>
-/// The generation history of a replica. It is small, survives any crash, and is replaced atomically (<see cref="ILineageStore"/>).
-/// </summary>
+/// <summary>The generation history of a replica. It is replaced atomically, and survives any crash.</summary>
 public sealed record LineageRecord
 {
     /// <summary>Maximum number of former generations. Each outage adds two. Those in <see cref="Copies"/> are kept longer.</summary>
@@ -22,14 +20,10 @@ public sealed record LineageRecord
     /// <summary>The generation since which the dirty map has every changed grain. None if no map is kept.</summary>
     public GenerationId Base { get; init; }
 
-    /// <summary>
-    /// The generation that a resync is copying to this disk. Until it ends, the disk is a mixture of it and <see cref="Current"/>.
-    /// </summary>
+    /// <summary>The generation that a resync is copying here. Until it ends, the disk is a mixture of both.</summary>
     public GenerationId Target { get; init; }
 
-    /// <summary>
-    /// Which generation the copy on another node had when it was last attached, the latest first. That node may come back after years.
-    /// </summary>
+    /// <summary>The generation of each other copy at its last attach, latest first. Its node may return after years.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
 
     /// <summary>The last <see cref="Colo.Contracts.VolumeRecord.Content"/> that this replica has seen.</summary>
@@ -38,14 +32,10 @@ public sealed record LineageRecord
     /// <summary>Former values of <see cref="Current"/>, newest first.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
-    /// <summary>
-    /// This primary may be forwarding, so writes in flight may be on one disk only. False once it is recorded as degraded.
-    /// </summary>
+    /// <summary>Writes in flight may be on one disk only. False once this primary is recorded as degraded.</summary>
     public bool Attached { get; init; }
 
-    /// <summary>
-    /// This copy served as a degraded primary and has not been resynced since. It may be the only one with some acknowledged writes.
-    /// </summary>
+    /// <summary>This copy served degraded and was not resynced since. It may be the only one with some acknowledged writes.</summary>
     public bool ServedAlone { get; init; }
 
     /// <summary>
@@ -86,13 +76,10 @@ public sealed record LineageRecord
         recordedContent.Length == 0
         || History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent);
 
-    /// <summary>
-    /// True if the peer reported a higher count before, so its state was restored from a backup. A new copy on that node starts at 0.
-    /// </summary>
+    /// <summary>True if the peer's state was restored from a backup. A new copy on that node starts its count at 0.</summary>
     internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>
         node == PeerNode && writes < PeerWrites && (copy == PeerCopy || copy.IsNone || PeerCopy.IsNone);
 
-    /// <summary>Begins a generation; the former one becomes history.</summary>
     internal LineageRecord Begin(GenerationId next) =>
         Current == next ? this : Current.IsNone ? this with { Current = next }
         : this with { Current = next, History = Bounded([Current, .. History]) };
@@ -104,7 +91,6 @@ public sealed record LineageRecord
         return next with { History = next.Bounded([name, .. History]) };
     }
 
-    /// <summary>Merges the primary's history into this one.</summary>
     internal LineageRecord WithHistoryOf(LineageAnnouncement announcement)
     {
         LineageRecord next = (this with { Copies = announcement.Copies }).WithCopy(announcement.PrimaryNode, announcement.To);
@@ -149,12 +135,9 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 public sealed record LineageAnnouncement(
     Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode, long PrimaryWrites)
 {
-    /// <summary>
-    /// The primary's former generations. The secondary needs them to recognize other copies after a failover. An older agent sends none.
-    /// </summary>
+    /// <summary>The secondary needs these to recognize other copies after a failover. An older agent sends none.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
-    /// <summary>See <see cref="LineageRecord.Copy"/>.</summary>
     public GenerationId PrimaryCopy { get; init; }
 
     /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>

@@ -2,10 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// A replica's lineage: its generations, its dirty map and its activity log. It is opened once per replica and used in either role. Every
-/// change is durable before it takes effect.
-/// </summary>
+/// <summary>Opened once per replica and used in either role. Every change is durable before it takes effect.</summary>
 public sealed class ReplicaLineage
 {
     private readonly ILineageStore store;
@@ -31,7 +28,6 @@ public sealed class ReplicaLineage
 
     public LineageRecord Record => Volatile.Read(ref record);
 
-    /// <summary>Bytes of the grains that are known to differ from what the other replica last held.</summary>
     public long DirtyBytes => map.Dirty.SetBytes;
 
     internal DirtyBitmap Dirty => map.Dirty;
@@ -90,10 +86,7 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
-    /// <summary>
-    /// A secondary may have lost answered writes if its machine or its disk has failed since a primary attached it. The next primary copies
-    /// them again.
-    /// </summary>
+    /// <summary>A secondary with a new life may have lost answered writes. The next primary copies them again.</summary>
     public ValueTask CheckLifeAsync() => ChangeAsync(() =>
         record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask
         : WriteAsync(record with { MayMissWrites = true }));
@@ -105,9 +98,7 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     }
 
-    /// <summary>
-    /// Remembers the generation that the volume record names. It is stored with the next change, because only a change could drop it.
-    /// </summary>
+    /// <summary>The generation is stored with the next change, because only a change could drop it.</summary>
     internal void NoteRecorded(string content) => recorded = Guid.TryParseExact(content, "N", out Guid id) ? new(id) : default;
 
     public LineageReport Report()
@@ -128,9 +119,7 @@ public sealed class ReplicaLineage
         return new(now, dirty);
     }
 
-    /// <summary>
-    /// Called when the replica opens as primary. A new term begins a generation. Extents that a crash left in doubt are kept.
-    /// </summary>
+    /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
     internal ValueTask BeginTermAsync(Term term) => ChangeAsync(async () =>
     {
         if (!record.Target.IsNone)
@@ -222,9 +211,7 @@ public sealed class ReplicaLineage
         });
     });
 
-    /// <summary>
-    /// Merges the secondary's dirty grains into this map before anything is copied. The map is kept until <see cref="TryEndAsync"/>.
-    /// </summary>
+    /// <summary>Merges the secondary's dirty grains into this map. Call it before anything is copied.</summary>
     internal ValueTask<LineageAnnouncement> BeginAttachAsync(
         AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
     {
@@ -295,9 +282,7 @@ public sealed class ReplicaLineage
     /// <summary>Clears the bits of grains that are durable on both disks.</summary>
     internal void Copied(long attachment, IEnumerable<BlockRange> ranges) => map.Clear(attachment, ranges);
 
-    /// <summary>
-    /// Ends the dirty map once both disks are durably equal and the secondary knows it. False if the primary has degraded again.
-    /// </summary>
+    /// <summary>Call this when both disks are durably equal and the secondary knows it. False if the primary degraded again.</summary>
     internal ValueTask<bool> TryEndAsync(long attachment) => ChangeAsync(async () =>
     {
         if (attachment != map.Attachment)
@@ -440,7 +425,6 @@ public sealed class ReplicaLineage
     }
 }
 
-/// <summary>The effect of an attach on the lineage.</summary>
 internal enum AttachPlan
 {
     /// <summary>The record says InSync and stays so, also during a recopy. No generation begins.</summary>

@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>How a secondary is brought in sync when it is attached.</summary>
 public enum AttachMode
 {
     /// <summary>Both replicas are known to be equal (both new, or in sync since before): nothing is copied.</summary>
@@ -11,10 +10,7 @@ public enum AttachMode
     /// <summary>The record says Syncing until everything was copied.</summary>
     Full,
 
-    /// <summary>
-    /// After a crash of a primary whose record says InSync. The primary copies from the secondary what may differ, while it serves. See
-    /// RECOVERY.md, "The primary crashes".
-    /// </summary>
+    /// <summary>A crashed primary copies what may differ from its InSync secondary. See RECOVERY.md, "The primary crashes".</summary>
     Recopy,
 
     /// <summary>The lineages decide whether nothing, the differences or everything is copied. An unknown lineage is rejected.</summary>
@@ -45,7 +41,6 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
 
-    /// <summary>See <see cref="ReplicaLineage.CurrentAttachment"/>.</summary>
     public long Number { get; } = lineage?.CurrentAttachment ?? 0;
 
     /// <summary>The grains to copy. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>

@@ -2,10 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// Tracks where the disks may differ after a crash or a local error. The bitmaps are normally null, so the check costs a read only two
-/// loads.
-/// </summary>
+/// <summary>The bitmaps are null unless a crash or a local error occurred, so the check costs a read only two loads.</summary>
 internal sealed class OutOfSyncRegions(long lengthBytes)
 {
     private const int GrainBytes = 4096;
@@ -27,9 +24,7 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
     /// </summary>
     public DirtyBitmap? LocalFailed => Volatile.Read(ref localFailed);
 
-    /// <summary>
-    /// <see cref="LocalFailed"/> plus the grains that the local disk could not read. A successful local write clears them.
-    /// </summary>
+    /// <summary><see cref="LocalFailed"/> plus the grains that the local disk could not read. A local write clears them.</summary>
     public DirtyBitmap? ToRepair => Volatile.Read(ref toRepair);
 
     /// <summary>Writes were acknowledged without a secondary since this replica was opened, so an attach needs a resync.</summary>
@@ -43,7 +38,6 @@ internal sealed class OutOfSyncRegions(long lengthBytes)
 
     public void MarkUnreadable(BlockRange range) => Mark(ref toRepair, range);
 
-    /// <summary>The local disk has the same content as the secondary again.</summary>
     public void Repaired(BlockRange range)
     {
         LocalFailed?.Clear(range);

@@ -1,6 +1,5 @@
 namespace Colo.Replication;
 
-/// <summary>The background tasks of a primary. <see cref="EndAsync"/> waits for all of them.</summary>
 internal sealed class OwnedTasks
 {
     private readonly CancellationTokenSource closing = new();

@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Decides whether a request is acknowledged to the guest after both disks have answered it.</summary>
 public sealed partial class PrimaryReplica
 {
     /// <summary>Below the minimum heartbeatTimeout of a volume (500 ms). No primary is replaced sooner.</summary>
@@ -88,7 +87,6 @@ public sealed partial class PrimaryReplica
     private static string Describe(QuorumRequest request) =>
         request.Kind == RequestKind.Flush ? "a flush" : $"{(request.Kind == RequestKind.Zero ? "zeroes" : "a write")} at {request.Range}";
 
-    /// <summary>The request is answered at the end of this task.</summary>
     private async Task WriteZeroBytesAsync(QuorumRequest request)
     {
         if (request.Remote == BlockStatus.NotSupported)

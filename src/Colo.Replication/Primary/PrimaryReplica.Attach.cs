@@ -102,7 +102,6 @@ public sealed partial class PrimaryReplica
         return added;
     }
 
-    /// <summary>Records InSync, or begins the resync that ends with it.</summary>
     private async Task BringInSyncAsync(Attachment added, CancellationToken token)
     {
         tasks.Own(WatchLinkAsync(added));

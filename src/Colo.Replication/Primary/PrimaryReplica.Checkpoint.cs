@@ -2,10 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// A checkpoint closes the epoch on both sides. If the link carries checkpoints, it is queued behind the forwards. Otherwise the primary
-/// holds new writes and drains those in flight.
-/// </summary>
 public sealed partial class PrimaryReplica
 {
     private long checkpointSentAt;
@@ -15,8 +11,6 @@ public sealed partial class PrimaryReplica
 
     public CheckpointReport? LastCheckpoint { get; private set; }
 
-    /// <summary>Closes the epoch on both sides.</summary>
-    /// <exception cref="ReplicationException"><see cref="ReplicationFault.CheckpointFailed"/> with the latched error.</exception>
     public async ValueTask<CheckpointReport> CheckpointAsync(Term term, CancellationToken token = default)
     {
         await CheckTermAsync(term);
@@ -62,7 +56,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Zero if no checkpoint is pending.</summary>
     private TimeSpan CheckpointUnansweredFor()
     {
         long sent = Volatile.Read(ref checkpointSentAt);

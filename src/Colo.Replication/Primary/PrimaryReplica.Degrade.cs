@@ -9,9 +9,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>
-    /// How long reads continue without an answer from the arbiter. It usually answers within milliseconds, so no read has to wait.
-    /// </summary>
+    /// <summary>Reads continue for this long without the arbiter. It usually answers within milliseconds, so no read waits.</summary>
     private static readonly TimeSpan HoldReadsAfter = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Allows for a busy disk. It is longer than the peer timeout, because a failover interrupts the guest.</summary>
@@ -76,7 +74,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Degrades on request, and returns when the state is Degraded.</summary>
     private async Task DegradeAndWaitAsync(string reason, CancellationToken token)
     {
         Degrade(reason, BlockStatus.Ok, ServeState.Replicating);
@@ -139,9 +136,7 @@ public sealed partial class PrimaryReplica
     private bool IsDiskResponsive(long lost) =>
         quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
 
-    /// <summary>
-    /// Nothing is acknowledged before the dirty map is stored. The guest waits while the state directory cannot be written.
-    /// </summary>
+    /// <summary>Nothing is acknowledged before the dirty map is stored. The guest waits while that fails.</summary>
     private async Task BeginMapAsync(bool mayHaveLostWrites)
     {
         if (lineage is null)

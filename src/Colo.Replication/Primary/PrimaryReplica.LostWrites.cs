@@ -10,14 +10,12 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    /// <summary>How often the record is read while a failover may replace this primary.</summary>
     private static readonly TimeSpan TakeoverPollInterval = TimeSpan.FromSeconds(1);
 
     private readonly TaskCompletionSource reopenRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool awaitsTakeover;
     private volatile bool mayReopen;
 
-    /// <summary>See <see cref="PrimaryReplicaOptions.HasUnreportedLoss"/>.</summary>
     private volatile bool hasEarlierLoss;
 
     /// <summary>A flush of the guest has failed, and the guest has not written since.</summary>
@@ -95,7 +93,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>This disk has every write of the secondary again.</summary>
     private void Recovered()
     {
         mayReopen = true;

@@ -34,19 +34,14 @@ public sealed partial class PrimaryReplica
     /// </summary>
     private bool OnlySecondaryIsComplete => HasFailedFlush && IsRecordedInSync;
 
-    /// <summary>
-    /// The local disk failed a write, so only the secondary holds this range. It is read from there until it has been written back here.
-    /// </summary>
+    /// <summary>Only the secondary has this range. The guest reads it from there until it has been written back.</summary>
     private void RepairFailedWrite(BlockRange range)
     {
         outOfSync.MarkLocalFailed(range);
         BeginRepair();
     }
 
-    /// <summary>
-    /// The local disk failed a read that the secondary answered. The caller is in the gate, so that no other secondary is attached
-    /// meanwhile.
-    /// </summary>
+    /// <summary>The caller must be in the gate, so that no other secondary is attached meanwhile.</summary>
     private void RepairFailedRead(BlockRange range)
     {
         outOfSync.MarkUnreadable(range);
@@ -81,9 +76,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// Waits for every <see cref="WriteBackAsync"/> while the primary is Suspended. A late one could overwrite a degraded write.
-    /// </summary>
+    /// <summary>Runs while the primary is Suspended, because a late write-back could overwrite a degraded write.</summary>
     private async Task DrainWriteBacksAsync()
     {
         repairWrites.Hold();

@@ -258,10 +258,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// Handles all write-zeroes requests, and writes and flushes that must wait. A request never starts if its connection ends while it
-    /// waits.
-    /// </summary>
+    /// <summary>Handles write-zeroes and requests that must wait. A request never starts if its connection ends meanwhile.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(
         GuestConnection guest, RequestKind kind, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)

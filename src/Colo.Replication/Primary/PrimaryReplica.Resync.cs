@@ -3,10 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// Brings a secondary in sync. <see cref="ResyncCopy"/> copies what differs. Then both disks are flushed, the first epoch is closed, and
-/// InSync is recorded. One resync at a time; it ends if the secondary is lost.
-/// </summary>
 public sealed partial class PrimaryReplica
 {
     private ResyncCopy? resync;
@@ -116,7 +112,6 @@ public sealed partial class PrimaryReplica
         tasks.Own(ResyncCompletion);
     }
 
-    /// <summary>Resyncs one range out of order, for a read that waits for it.</summary>
     private async ValueTask<bool> ResyncRangeAsync(BlockRange range)
     {
         ResyncCopy? running = Volatile.Read(ref resync);

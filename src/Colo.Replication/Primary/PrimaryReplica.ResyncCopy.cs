@@ -19,14 +19,10 @@ public sealed partial class PrimaryReplica
         /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
         private const int SmallBytes = 64 << 10;
 
-        /// <summary>
-        /// A chunk with an unreadable sector is copied in pieces of this size, so that only one piece is taken from the secondary.
-        /// </summary>
+        /// <summary>A chunk with a bad sector is copied in such pieces, so that only one piece is taken from the secondary.</summary>
         private const int GrainBytes = 4096;
 
-        /// <summary>
-        /// The first pause between reads of a bad sector. It doubles, because a drive may block all I/O for seconds on each attempt.
-        /// </summary>
+        /// <summary>Doubles with each read of a bad sector, because a drive may block all I/O for seconds on each attempt.</summary>
         private static readonly TimeSpan FirstReadPause = TimeSpan.FromSeconds(1);
         private static readonly TimeSpan LongestReadPause = TimeSpan.FromSeconds(30);
 
@@ -70,7 +66,6 @@ public sealed partial class PrimaryReplica
 
         public ResyncProgress Progress { get; private set; }
 
-        /// <summary>The secondary's answer that ended the copy.</summary>
         public BlockStatus FailedStatus { get; private set; }
 
         public bool HasFailedFlush { get; private set; }
@@ -117,7 +112,6 @@ public sealed partial class PrimaryReplica
             attachment.ResyncEnded.TrySetResult();
         }
 
-        /// <summary>Makes one range equal on both sides, under its in-flight lock.</summary>
         public async ValueTask<bool> CopyAsync(BlockRange range)
         {
             await primary.gate.EnterAsync();

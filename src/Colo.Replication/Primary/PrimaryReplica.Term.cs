@@ -23,7 +23,6 @@ public sealed partial class PrimaryReplica
     private readonly TaskCompletionSource confirmed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource fenced = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Completes when another node has become primary.</summary>
     internal Task Fenced => fenced.Task;
 
     /// <param name="isReopened">This replica has been the primary of this term before.</param>
@@ -37,9 +36,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// Retries until the lineage can be written, so that a brief failure of the state directory does not block the guest forever.
-    /// </summary>
+    /// <summary>Retries, so that a brief failure of the state directory does not block the guest forever.</summary>
     private async Task<bool> ConfirmTermUntilStoredAsync(bool isReopened)
     {
         while (true)
@@ -143,7 +140,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Rejects a lower term. A higher term fences this primary.</summary>
     private async ValueTask CheckTermAsync(Term callerTerm)
     {
         if (await terms.AcceptAsync(callerTerm) || callerTerm > Term)
@@ -197,9 +193,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>
-    /// A value in [0, 1) that depends only on the UID. string.GetHashCode differs between runs, which would break replays.
-    /// </summary>
+    /// <summary>A value in [0, 1). Does not use string.GetHashCode, which differs between runs and would break replays.</summary>
     private static double JitterOf(VolumeUid uid)
     {
         uint hash = 2166136261; // FNV-1a

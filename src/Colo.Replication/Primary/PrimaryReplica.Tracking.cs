@@ -154,7 +154,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// Has its own timeout. <see cref="CheckPeerTimeout"/> does not see this flush, and guest writes may be waiting for it.
+    /// Has its own timeout, because <see cref="CheckPeerTimeout"/> does not see this flush. Guest writes may wait for it.
     /// </summary>
     private async Task<BlockStatus> FlushSecondaryAsync(IReplicationLink remote)
     {

@@ -4,22 +4,15 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Verify: compares the primary's disk with the secondary's while the guest writes, and copies blocks that differ to the secondary. A
-/// sector that only one disk can read is copied from that disk to the other.
+/// Compares and repairs both disks while the guest writes, see README.md, "Verify". The first comparison takes no lock, so that no guest
+/// write waits. A write in flight may make the checksums differ, so such a block is compared again under its range lock.
 /// </summary>
-/// <remarks>
-/// The first comparison of a range takes no lock, so that no guest write waits for it. A write that is under way may make the two checksums
-/// differ. Each block that seems to differ is therefore compared again while guest writes are kept out of it. Equal checksums need no
-/// second look.
-/// </remarks>
 public sealed partial class PrimaryReplica
 {
     /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
     private const int VerifyStepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
 
-    /// <summary>
-    /// A block that a disk cannot read is read in pieces of this size, so that only the unreadable ones are taken from the other disk.
-    /// </summary>
+    /// <summary>An unreadable block is read in such pieces, so that only the bad ones are taken from the other disk.</summary>
     private const int VerifyGrainBytes = 4096;
 
     /// <summary>A broken connection may end a read of checksums before the replica notices that the secondary is lost.</summary>
@@ -43,10 +36,10 @@ public sealed partial class PrimaryReplica
     /// <summary>Bytes that differed, in all comparisons since this replica was opened.</summary>
     public long VerifyDifferentBytes { get; private set; }
 
-    /// <summary>Starts to compare both disks and returns at once. See <see cref="VerifyProgress"/>.</summary>
-    /// <param name="id">Identifies this verify. While it runs, a call with the same ID only changes the limit.</param>
-    /// <param name="bytesPerSecond">The read limit for each disk, or 0 for none. Holes do not count.</param>
-    /// <exception cref="ReplicationException">Another verify runs, or the secondary is not in sync.</exception>
+    /// <summary>
+    /// Returns at once. While a verify runs, a call with its ID only changes the limit, and any other call throws. The limit applies to
+    /// each disk and ignores holes. 0 means no limit.
+    /// </summary>
     public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond)
     {
         await CheckTermAsync(term);
@@ -119,7 +112,6 @@ public sealed partial class PrimaryReplica
         observer.VerifyEnded(run.Progress);
     }
 
-    /// <returns>False if the secondary offers no checksums.</returns>
     private async Task<bool> CompareAllAsync(VerifyRun run)
     {
         CancellationToken stopped = run.Secondary.Stopped;
@@ -207,7 +199,7 @@ public sealed partial class PrimaryReplica
                 return;
             }
 
-            // When a forward fails, its range becomes free before the secondary is detached. Such a difference is no damage.
+            // When a forward fails, its range is unlocked before the secondary is detached. Such a difference is not damage.
             if (serve.State != ServeState.Replicating || run.Secondary.Stopped.IsCancellationRequested)
             {
                 throw new OperationCanceledException();
@@ -235,7 +227,6 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Copies each sector that one disk cannot read from the other. The next verify compares the rest of the block.</summary>
     private async Task RepairUnreadableAsync(VerifyRun run, BlockRange block)
     {
         bool isReadable = true;
@@ -363,12 +354,10 @@ public sealed partial class PrimaryReplica
 
         public long DifferentBytes { get; private set; }
 
-        /// <summary>Bytes that only one disk could read.</summary>
         public long RepairedBytes { get; set; }
 
         public bool HasReported { get; set; }
 
-        /// <summary>Bytes that neither disk can read.</summary>
         public long LostBytes { get; private set; }
 
         public long? FirstLost { get; private set; }

@@ -4,13 +4,9 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// The disk that the guest uses. Every write goes to the local disk and to the secondary. It is acknowledged when both have it, or when the
-/// volume record says that the secondary is Stale.
+/// The disk that the guest uses. A write is acknowledged when both disks have it, or when the record says that the secondary is Stale. The
+/// class has one file per concern. Start with Requests, Answers and Degrade.
 /// </summary>
-/// <remarks>
-/// The class has one file per concern. Start with Requests (reads and writes), Answers (acknowledgements) and Degrade (the secondary is
-/// lost). This file has the public surface and the shared state.
-/// </remarks>
 public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner
 {
     internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
@@ -81,7 +77,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>The record as last read or written. Null before the arbiter's first answer.</summary>
     public VolumeRecord? Record => records.Current;
 
-    /// <summary>Progress of the current or last resync, if any.</summary>
     public ResyncProgress? ResyncProgress => Volatile.Read(ref resync)?.Progress;
 
     /// <summary>The rate limit of a resync, or 0 for none. A change applies at once.</summary>
@@ -94,7 +89,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Completes when the current or last resync ends. True if the secondary is then recorded as InSync.</summary>
     public Task<bool> ResyncCompletion { get; private set; } = Task.FromResult(true);
 
-    /// <summary>How the attached secondary was brought in sync. Null if none is attached.</summary>
     public AttachMode? AttachedMode => Attached?.Mode;
 
     /// <summary>Bytes that the attached secondary wrote as a degraded primary of an older term, and that the resync overwrites.</summary>
@@ -103,7 +97,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Completes when the arbiter has confirmed the term. Fails with Superseded if a newer term exists.</summary>
     public Task Confirmed => confirmed.Task;
 
-    /// <summary>Null if the replica keeps no lineage.</summary>
     public LineageRecord? Lineage => lineage?.Record;
 
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
@@ -113,7 +106,6 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         : IsDiskHung ? DiskHung
         : null;
 
-    /// <summary>Bytes that the secondary lacks. Null if no dirty map is kept.</summary>
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;
 
     /// <summary>False while only the secondary has some content, because the local disk failed to write or to read it.</summary>
@@ -181,11 +173,10 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     }
 
     /// <summary>
-    /// Detaches without the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
+    /// Skips the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
     /// </summary>
     internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, token);
 
-    /// <summary>The latched error for status reports, without a check of the term.</summary>
     public LatchedError? FirstError => errors.First;
 
     public LatchedError? GetError(Term term)

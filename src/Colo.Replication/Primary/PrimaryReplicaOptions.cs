@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Fixed for the life of a <see cref="PrimaryReplica"/>.</summary>
 public sealed record PrimaryReplicaOptions
 {
     public const int DefaultResyncChunkBytes = 1 << 20;
@@ -10,10 +9,8 @@ public sealed record PrimaryReplicaOptions
 
     public required VolumeUid Uid { get; init; }
 
-    /// <summary>This node's name in the volume record.</summary>
     public required string Node { get; init; }
 
-    /// <summary>The term in which this node is primary.</summary>
     public required Term Term { get; init; }
 
     /// <summary>
@@ -46,12 +43,9 @@ public sealed record PrimaryReplicaOptions
     /// <summary>How long a restarted primary waits for its InSync secondary before it degrades.</summary>
     public TimeSpan AttachTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <inheritdoc cref="ReplicaLimits.TakeoverTimeout"/>
     public TimeSpan TakeoverTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>
-    /// False if the secondary is known to be away: a primary that was just promoted records it as Stale and serves at once.
-    /// </summary>
+    /// <summary>False if the secondary is known to be unreachable. A promoted primary then records Stale and serves at once.</summary>
     public bool WaitForSecondary { get; init; } = true;
 
     /// <summary>The first pause between attempts to reach the arbiter. It doubles up to <see cref="ArbiterRetryLast"/>.</summary>
@@ -59,7 +53,6 @@ public sealed record PrimaryReplicaOptions
 
     public TimeSpan ArbiterRetryLast { get; init; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>The first value of <see cref="PrimaryReplica.ResyncBytesPerSecond"/>. 0: no limit.</summary>
     public long ResyncBytesPerSecond { get; init; }
 
     /// <summary>The unit that a resync copies, and locks against guest writes.</summary>

@@ -2,10 +2,9 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>The primary's mode of serving its guest.</summary>
 public enum ServeState
 {
-    /// <summary>Holds all I/O until the arbiter has confirmed that the term still stands.</summary>
+    /// <summary>Holds all I/O until the arbiter has confirmed the term.</summary>
     Confirming,
 
     /// <summary>
@@ -32,10 +31,7 @@ public enum ServeState
     Closed,
 }
 
-/// <summary>
-/// The <see cref="ServeState"/> of a primary, and the requests that are held while it is Suspended. A state change takes the held requests
-/// atomically, so that none is held forever.
-/// </summary>
+/// <summary>A state change takes the held requests atomically, so that none is held forever.</summary>
 internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfSyncRegions, IReplicationObserver observer)
 {
     private readonly Lock gate = new();
@@ -57,7 +53,6 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
     /// <summary>Completes at the next change. Read it before <see cref="State"/> to miss none.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
 
-    /// <summary>Changes the state if it is one of <paramref name="from"/>, and answers the held requests.</summary>
     public bool TryChange(ReadOnlySpan<ServeState> from, ServeState to, string reason)
     {
         TaskCompletionSource ended;
@@ -94,7 +89,6 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         return true;
     }
 
-    /// <summary>Updates the reason if the state is Suspended.</summary>
     public void Explain(string reason)
     {
         lock (gate)
@@ -131,7 +125,6 @@ internal sealed class PrimaryState(RequestGate requests, OutOfSyncRegions outOfS
         }
     }
 
-    /// <summary>Fails the held requests of a connection that has ended.</summary>
     public void EndHeld(GuestConnection ended)
     {
         QuorumRequest[] orphans;

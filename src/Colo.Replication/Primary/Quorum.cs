@@ -62,7 +62,6 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         return request.Run(local.FlushAsync());
     }
 
-    /// <summary>Passes a request that both disks have answered to the owner.</summary>
     public void Settle(QuorumRequest request)
     {
         if (Owner.TryAcknowledge(request))
@@ -75,7 +74,6 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         }
     }
 
-    /// <summary>The age of the oldest pending forward, or zero.</summary>
     public TimeSpan OldestForward()
     {
         long now = time.GetTimestamp();
@@ -89,7 +87,6 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         return time.GetElapsedTime(oldest, now);
     }
 
-    /// <summary>The start timestamp of the oldest pending call to the local disk, if any.</summary>
     public long? OldestLocalCall()
     {
         long? oldest = LocalCalls.Oldest();
@@ -136,7 +133,6 @@ internal enum RequestKind
     Flush,
 }
 
-/// <summary>Decides the result of a request that both disks have answered.</summary>
 internal interface IQuorumOwner
 {
     /// <summary>Returns true if the result is Ok. The owner no longer uses the request then.</summary>
@@ -341,7 +337,6 @@ internal sealed class PendingCalls(TimeProvider time)
         }
     }
 
-    /// <returns>Null if no call is pending.</returns>
     public long? Oldest()
     {
         lock (gate)

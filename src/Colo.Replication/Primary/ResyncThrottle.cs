@@ -72,7 +72,6 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
     }
 }
 
-/// <summary>The rate limit of a resync or verify. A change applies at once.</summary>
 internal sealed class ResyncLimit(long bytesPerSecond)
 {
     private long current = bytesPerSecond;

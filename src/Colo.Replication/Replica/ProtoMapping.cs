@@ -3,7 +3,6 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace Colo.Replication;
 
-/// <summary>Maps the replication types to gRPC messages.</summary>
 internal static class ProtoMapping
 {
     public static ReplicaError? ToProto(LatchedError? error) => error is null

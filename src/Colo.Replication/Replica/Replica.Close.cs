@@ -3,10 +3,8 @@ using Colo.Linux;
 
 namespace Colo.Replication;
 
-// How a replica goes out of service.
 public sealed partial class Replica
 {
-    /// <summary>Closes the replica and keeps its files. It stays closed until the next Prepare.</summary>
     public Task ReleaseAsync(long term, CancellationToken token) => SerialAsync(
         async () =>
         {
@@ -58,7 +56,6 @@ public sealed partial class Replica
         },
         token);
 
-    /// <summary>Drains, flushes and closes the replica when the agent shuts down.</summary>
     public async Task CloseAsync(string why, TimeSpan drain)
     {
         await SerialAsync(() => CloseLockedAsync(why, drain));

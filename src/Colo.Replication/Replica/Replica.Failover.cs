@@ -181,9 +181,7 @@ public sealed partial class Replica
         }
     }));
 
-    /// <summary>
-    /// Closes a replaced primary, so that its pool can be unmounted while the agent runs. The status still reports its content.
-    /// </summary>
+    /// <summary>Closes a replaced primary, so that its pool can be unmounted. The status still reports its content.</summary>
     private async Task RetireAsync()
     {
         ReplicaLineage? last = lineage;

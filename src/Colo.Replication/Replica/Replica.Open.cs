@@ -2,10 +2,8 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// Checks the files and opens them in the stored role.
 public sealed partial class Replica
 {
-    /// <summary>Checks the files and opens the replica in its stored role.</summary>
     private async Task OpenAsync(string how, bool takesOver = false, bool isRetry = false)
     {
         replaced = null;
@@ -62,10 +60,7 @@ public sealed partial class Replica
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);
     }
 
-    /// <summary>Like <see cref="OpenAsync"/>, but a failure also becomes the replica's fault.</summary>
-    /// <param name="how">The reason, for the log.</param>
-    /// <param name="first">Runs before the open. Its failure is handled in the same way.</param>
-    /// <param name="takesOver">True if a former primary becomes the primary of a new term.</param>
+    /// <summary>Like <see cref="OpenAsync"/>, but a failure, also of <paramref name="first"/>, becomes the replica's fault.</summary>
     private async Task OpenOrFaultAsync(string how, Func<Task>? first = null, bool takesOver = false)
     {
         try
@@ -103,9 +98,7 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>
-    /// If the state lacks LineageWrites, an older agent has written without updating the lineage. The lineage is then reset.
-    /// </summary>
+    /// <summary>Resets the lineage if the state lacks LineageWrites, because an older agent wrote without updating it.</summary>
     private async Task<ReplicaLineage> OpenLineageAsync()
     {
         await CloseLineageAsync();

@@ -2,11 +2,8 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// How a replica comes into service: by Prepare, or by adoption after a restart.
 public sealed partial class Replica
 {
-    /// <summary>Creates the replica, or opens it with the role and term of the spec. Idempotent.</summary>
-    /// <returns>True if the replica was created.</returns>
     public async Task<bool> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
     {
         if (policy == CreatePolicy.AsStored)

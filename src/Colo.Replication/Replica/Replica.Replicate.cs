@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// The calls on an open replica.
 public sealed partial class Replica
 {
     public Task StartAsync(long term, PeerSpec? peer, ResyncMode resync, CancellationToken token) => SerialAsync(
@@ -60,7 +59,6 @@ public sealed partial class Replica
         },
         token);
 
-    /// <summary>Ends replication. With failover, a secondary is promoted and a primary continues without its secondary.</summary>
     public Task StopAsync(
         long term, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token) => SerialAsync(
         async () =>
@@ -122,7 +120,6 @@ public sealed partial class Replica
         }
     }
 
-    /// <summary>Starts to accept a primary. A secondary that missed writes is reset first.</summary>
     private async Task StartSecondaryAsync(ResyncMode resync)
     {
         bool hasNewSettings = metadata.Current is { Started: false, Spec: var spec } && spec.Buffer != spec.WantedBuffer;

@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// Status reporting. These members run without the gate.
+// These members run without the gate.
 public sealed partial class Replica
 {
     public VolumeStatus Status()
@@ -66,7 +66,6 @@ public sealed partial class Replica
             ? $"{files.State}: a flush of lineage.map failed ({map}). The replica must be reopened"
         : null;
 
-    /// <summary>Sets <see cref="VolumeStatus.Content"/> for a copy that is detached or in a resync.</summary>
     private void DescribeContent(VolumeStatus status)
     {
         if ((status.Connected && status.State != ReplicaState.Syncing) || lineage?.Record is not { } record)

@@ -5,19 +5,10 @@ namespace Colo.Replication;
 
 /// <summary>
 /// One copy of a volume on this node. The public methods are the calls of the control plane. No guest request passes through here.
+/// README.md lists the stages of its life, one file each.
 /// </summary>
-/// <remarks>
-/// The life of a replica, one file for each stage:
-/// <code>
-/// Replica.Prepare.cs    Prepare creates it or gives it a new term. Adopt finds it after a restart.
-/// Replica.Open.cs       Its files are checked and opened, as a PrimaryRole or a SecondaryRole.
-/// Replica.Replicate.cs  Start, Attach, Checkpoint, Verify, Detach, Stop.
-/// Replica.Failover.cs   A secondary is promoted. A replaced primary is retired.
-/// Replica.Close.cs      Release, Delete, shutdown.
-/// </code>
-/// Calls that open, attach or close run one at a time, under the gate. The status may be read at any time.
-/// A change is stored in the metadata before it takes effect.
-/// </remarks>
+/// <remarks>Calls that open, attach or close run one at a time, under the gate. The status may be read at any time. A change is stored in
+/// the metadata before it takes effect.</remarks>
 public sealed partial class Replica
 {
     private readonly IReplicaEnvironment environment;
@@ -75,7 +66,6 @@ public sealed partial class Replica
 
     private TimeSpan Drain => environment.Limits.DrainTimeout;
 
-    /// <summary>Rejects a term below the highest one seen. Rejects a term above the replica's, unless the call may raise it.</summary>
     private void RequireTerm(long term, bool mayRaise = false)
     {
         if (metadata.Known is not { } known)

@@ -1,9 +1,6 @@
 namespace Colo.Replication;
 
-/// <summary>
-/// The state of one replica, in memory and on disk. A change is durable when <see cref="UpdateAsync"/> returns. This is also the node's
-/// term store for the volume.
-/// </summary>
+/// <summary>The state of one replica, and its term store. A change is durable when <see cref="UpdateAsync"/> returns.</summary>
 public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) : ITermStore
 {
     /// <summary>The timeout of <see cref="TryUpdateAsync"/>. A healthy disk takes milliseconds.</summary>
@@ -17,12 +14,10 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
     private volatile Task pendingUpdate = Task.CompletedTask;
     private Task<long>? probe;
 
-    /// <summary>Null until the state has been read or created.</summary>
     public StoredReplica? Known => current;
 
     public StoredReplica Current => current ?? throw new InvalidOperationException("the state of this replica was not read yet");
 
-    /// <summary>Returns the state. Reads the file if it has not been read yet.</summary>
     public async Task<StoredReplica?> GetOrLoadAsync() => current ?? await LoadAsync();
 
     public Task<StoredReplica?> LoadAsync() => SerialAsync(async () => current = await file.ReadAsync());

@@ -39,7 +39,6 @@ public sealed record ReplicaSpec(
     [JsonIgnore]
     public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);
 
-    /// <summary>Sets the fields of the status that come from the spec.</summary>
     public void Fill(VolumeStatus status)
     {
         status.Name = Name;

@@ -32,7 +32,6 @@ public sealed record StoredReplica
     /// <summary>The record says, or may say, that a guest has written here.</summary>
     public bool MayHoldData { get; init; }
 
-    /// <summary>Start was called under this term.</summary>
     public bool Started { get; init; }
 
     /// <summary>Stop ended replication in this term. A restart must not resume it.</summary>
@@ -54,7 +53,6 @@ public sealed record StoredReplica
     /// <summary>At its close, this copy may have lacked acknowledged writes. Meaningless while it is open.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <inheritdoc cref="PrimaryReplicaOptions.HasUnreportedLoss"/>
     public bool HasUnreportedLoss { get; init; }
 
     /// <summary>Set before an empty bitmap replaces a lost one, until the lineage is reset.</summary>

@@ -3,7 +3,6 @@ namespace Colo.Replication;
 /// <summary>Why a call failed. The agent maps each kind to a gRPC status.</summary>
 public enum VolumeFaultKind
 {
-    /// <summary>The caller's term is lower than one seen before.</summary>
     StaleTerm,
 
     /// <summary>The replica's role or state, or the record, does not allow the call.</summary>
@@ -11,7 +10,6 @@ public enum VolumeFaultKind
 
     NotFound,
 
-    /// <summary>The message names the invalid field and its allowed values.</summary>
     InvalidArgument,
 
     AlreadyExists,
@@ -21,10 +19,8 @@ public enum VolumeFaultKind
 
     Exhausted,
 
-    /// <summary>The replica's files are damaged or of a newer version.</summary>
     Damaged,
 
-    /// <summary>A checkpoint or a failover failed.</summary>
     Failed,
 }
 

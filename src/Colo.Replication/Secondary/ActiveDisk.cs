@@ -93,7 +93,6 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
         }
     }
 
-    /// <summary>Finds the layer that holds an offset, and the length of the run in that layer.</summary>
     private static Layer Locate(CheckpointBuffers buffers, long offsetBytes, int maxBytes, out int length)
     {
         // The layer can change only at multiples of the smaller grain size.

@@ -97,7 +97,6 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    /// <summary>Stores a new phase for the current buffers.</summary>
     public async ValueTask<bool> TryCommitAsync(EpochRecord record)
     {
         try

@@ -28,7 +28,6 @@ internal sealed class CheckpointBuffers
     /// <summary>Grains whose old content the hidden disk holds. A bit is set before the overwrite of its grain begins.</summary>
     public DirtyBitmap Copied { get; }
 
-    /// <summary>Grains that the active disk holds.</summary>
     public DirtyBitmap Written { get; }
 
     /// <summary>Makes concurrent first writes to a grain wait for a single copy.</summary>
@@ -44,7 +43,6 @@ internal sealed class CheckpointBuffers
 
     public static CheckpointBuffers Fresh(EpochOverlays pair) => new(pair);
 
-    /// <summary>Reopens the buffers of a previous process, and rebuilds the bitmaps from their allocated extents.</summary>
     public static async ValueTask<CheckpointBuffers> AdoptAsync(EpochOverlays pair)
     {
         CheckpointBuffers buffers = new(pair);
@@ -53,10 +51,7 @@ internal sealed class CheckpointBuffers
         return buffers;
     }
 
-    /// <summary>
-    /// Reserves space for one copy, so that concurrent copies stay within the limit. After true, the caller must call
-    /// <see cref="EndReservation"/>.
-    /// </summary>
+    /// <summary>Keeps concurrent copies within the limit. After true, the caller must call <see cref="EndReservation"/>.</summary>
     public bool TryReserve(long bytes, long limitBytes)
     {
         long reserved = Interlocked.Add(ref reservedBytes, bytes);
@@ -71,7 +66,6 @@ internal sealed class CheckpointBuffers
 
     public void EndReservation(long bytes) => Interlocked.Add(ref reservedBytes, -bytes);
 
-    /// <summary>True the first time in this epoch.</summary>
     public bool ShouldReportHighWater() => Interlocked.Exchange(ref highWaterReported, 1) == 0;
 
     public bool ShouldReportFull() => Interlocked.Exchange(ref fullReported, 1) == 0;

@@ -24,7 +24,6 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>The result of a flush during the commit. Ok means that every completed write is durable on the secondary disk.</summary>
     public Task<BlockStatus> Completion => completion.Task;
 
-    /// <summary>Resets the state before the commit runs again.</summary>
     public void Retry()
     {
         failed = false;
@@ -148,7 +147,6 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             : await disk.WriteAsync(run.Offset, content.Memory);
     }
 
-    /// <summary>The next run that one of the buffers holds.</summary>
     private bool NextHeld(long from, out BlockRange run)
     {
         bool copied = buffers.Copied.TryFindSet(from, out BlockRange hidden, ChunkBytes);

@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Determines how the secondary's buffers are interpreted after a restart.</summary>
 public enum EpochPhase
 {
     /// <summary>No epoch was recorded. The buffers hold nothing.</summary>
@@ -43,12 +42,9 @@ public sealed record EpochOverlays(long Epoch, IOverlayDevice Hidden, IOverlayDe
 /// </summary>
 public interface IEpochStore
 {
-    /// <summary>Returns the last committed record, or <see cref="EpochRecord.None"/>.</summary>
     ValueTask<EpochRecord> ReadAsync();
 
-    /// <summary>
-    /// Opens the pair of an epoch and deletes all others. Returns null if it is missing, and for epoch 0. Called once, at the start.
-    /// </summary>
+    /// <summary>Called once, at the start. Deletes all other pairs. Returns null if the pair is missing, and for epoch 0.</summary>
     ValueTask<EpochOverlays?> OpenAsync(long epoch);
 
     /// <summary>Creates an empty pair, and replaces leftovers of an earlier attempt. It may be slow.</summary>

@@ -1,6 +1,5 @@
 namespace Colo.Replication;
 
-/// <summary>A checkpoint replaces the checkpoint buffers with empty ones and so begins the next epoch.</summary>
 public sealed partial class SecondaryReplica
 {
     private readonly SemaphoreSlim dropping = new(1);
@@ -22,7 +21,6 @@ public sealed partial class SecondaryReplica
 
     public CheckpointReport? LastCheckpoint { get; private set; }
 
-    /// <summary>Space allocated by the hidden and active disk.</summary>
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 
     /// <summary>
@@ -81,7 +79,6 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Closes the open epoch and returns its number.</summary>
     private async ValueTask<long> SwapForCheckpointAsync()
     {
         await gate.DrainAsync();

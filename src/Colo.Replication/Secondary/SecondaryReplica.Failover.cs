@@ -3,10 +3,6 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// Promotes the secondary. For LatestWrite it serves its disk. For LastCheckpoint it serves the buffers over the disk, and commits them
-/// into the disk in the background.
-/// </summary>
 public sealed partial class SecondaryReplica
 {
     /// <summary>
@@ -30,7 +26,6 @@ public sealed partial class SecondaryReplica
     /// <summary>Completes when the commit of a failover ends. True if the state is Done, false if the replica was closed first.</summary>
     public Task<bool> CommitCompletion { get; private set; } = Task.FromResult(true);
 
-    /// <summary>Why the replica cannot be promoted to this recovery point now. Null if it can.</summary>
     public string? PromotionRefusal(RecoveryPoint recoveryPoint) => PromotionRefusal(recoveryPoint == RecoveryPoint.LastCheckpoint);
 
     /// <summary>Ends replication. With failover, the recovery point is served at once. Without, a final checkpoint is taken.</summary>
@@ -58,9 +53,7 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>
-    /// Limits the commit's time before a shutdown. The next process repeats an unfinished commit. Waiting flushes get Shutdown.
-    /// </summary>
+    /// <summary>Limits the commit before a shutdown. The next process repeats it. Waiting flushes get Shutdown.</summary>
     public void EndCommit(TimeSpan after) => closing.CancelAfter(after);
 
     /// <summary>Prepares a failover to LastCheckpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>

@@ -4,9 +4,6 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// Applies the requests that the primary forwards. If a checkpoint is kept, the first write to a grain saves its old content first.
-/// </summary>
 public sealed partial class SecondaryReplica
 {
     private LatchedError? forwardFailure;
@@ -79,7 +76,6 @@ public sealed partial class SecondaryReplica
         ReplicationTarget target, BlockRange range, IList<BlockExtent> extents, int maxExtents) =>
         Accepts(target) ? disk.GetExtentsAsync(range, extents, maxExtents) : new(BlockStatus.Shutdown);
 
-    /// <summary>Handles a first write to a grain, a held gate, and write-zeroes. Completes synchronously if it can.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> WriteSlowAsync(
         ReplicationTarget target, bool entered, bool zeroes, BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags)
@@ -203,14 +199,11 @@ public sealed class ReplicationTarget : IBlockDevice
 
     public DeviceCapabilities Capabilities => disk.Capabilities;
 
-    /// <summary>The error message of the last checkpoint, if it failed.</summary>
     public string? CheckpointFailure { get; private set; }
 
     internal bool IsClosed => isClosed;
 
-    /// <summary>
-    /// Takes a checkpoint that contains every write made before this call (<see cref="IReplicationLink.CarriesCheckpoints"/>).
-    /// </summary>
+    /// <summary>The checkpoint contains every write made before this call.</summary>
     public async ValueTask<BlockStatus> CheckpointAsync()
     {
         try

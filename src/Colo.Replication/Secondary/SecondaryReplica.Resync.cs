@@ -8,7 +8,6 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class SecondaryReplica
 {
-    /// <summary>The open epoch is that of a resync.</summary>
     private bool isResyncTarget;
 
     private bool awaitsAnnouncement;
@@ -76,7 +75,6 @@ public sealed partial class SecondaryReplica
     /// <summary>The disk holds one known generation, which is worth keeping during a resync.</summary>
     private bool IsConsistent => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };
 
-    /// <summary>The disk holds parts of two generations.</summary>
     private bool IsPartlyResynced => lineage?.Record is { Target.IsNone: false };
 
     /// <summary>The next primary must announce a generation before it writes.</summary>
@@ -97,7 +95,6 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Flushes the disk and adopts the target generation, if a resync was running.</summary>
     private async ValueTask CompleteResyncAsync()
     {
         if (!IsPartlyResynced)

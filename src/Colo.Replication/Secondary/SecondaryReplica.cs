@@ -2,11 +2,10 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>The secondary replica. It applies the primary's writes, keeps the last checkpoint, and serves after a failover.</summary>
-/// <remarks>
-/// The class has one file per concern: Forwards (the primary's writes), Checkpoint, Resync, Failover and VmDisk. This file has the shared
-/// state, and opens, starts and closes the replica.
-/// </remarks>
+/// <summary>
+/// Applies the primary's writes, keeps the last checkpoint, and serves after a failover. The class has one file per concern. Start with
+/// Forwards.
+/// </summary>
 public sealed partial class SecondaryReplica : IAsyncDisposable
 {
     private readonly IBlockDevice disk;
@@ -57,16 +56,12 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
 
     private enum Serving
     {
-        /// <summary>The replica is not started, or is closed.</summary>
         Nothing,
 
-        /// <summary>Serves the primary's forwards and the secondary VM.</summary>
         Replicating,
 
-        /// <summary>Serves the guest from the buffers and the disk.</summary>
         Committing,
 
-        /// <summary>Serves the guest from the disk.</summary>
         Promoted,
     }
 
@@ -74,7 +69,6 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
 
     public ReplicationState State => (ReplicationState)Volatile.Read(ref state);
 
-    /// <summary>The latched error for status reports, without a check of the term.</summary>
     public LatchedError? FirstError => errors.First;
 
     /// <summary>Opens the secondary with the buffers that a previous process left. An interrupted failover commit restarts.</summary>

@@ -2,19 +2,16 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>Fixed for the life of a <see cref="SecondaryReplica"/>.</summary>
 public sealed record SecondaryReplicaOptions
 {
     public required BufferPolicy Buffer { get; init; }
 
-    /// <summary>See <see cref="SecondaryReplica.KeepsCheckpoint"/>.</summary>
     public bool KeepsCheckpoint { get; init; } = true;
 
     /// <summary>Stores durably that the commit of a failover is complete. No flush is acknowledged before that.</summary>
     public Func<Task> StoreCommittedAsync { get; init; } = () => Task.CompletedTask;
 }
 
-/// <summary>The size limit of the hidden and active disk together, and what happens when it is reached.</summary>
 public sealed record BufferPolicy
 {
     public const long MinimumLimitBytes = 1 << 20;

@@ -138,7 +138,6 @@ internal sealed class ArbiterClient(
     public Task<RecordOutcome> SetStaleAsync(Func<bool> isAllowed, CancellationToken token) =>
         ChangeAsync(null, record => record.SecondaryState == SecondaryState.InSync || uncertain, MakeStale, token, isAllowed);
 
-    /// <summary>Checks that the record names this secondary.</summary>
     public Task<RecordOutcome> CheckSecondaryAsync(string secondary, CancellationToken token) =>
         ChangeAsync(secondary, _ => false, record => record, token);
 
@@ -149,7 +148,6 @@ internal sealed class ArbiterClient(
         record => record with { SecondaryState = SecondaryState.Syncing },
         token);
 
-    /// <summary>Records InSync and the generation that both copies have (<see cref="VolumeRecord.Content"/>).</summary>
     public Task<RecordOutcome> SetInSyncAsync(string secondary, string content, CancellationToken token) => ChangeAsync(
         secondary,
         record => uncertain || record.SecondaryState != SecondaryState.InSync || record.Content != content,

@@ -18,9 +18,7 @@ internal sealed class TermGuard
 
     public Term Seen => Volatile.Read(ref seen) is var value and > 0 ? new Term(value) : Term.None;
 
-    /// <summary>
-    /// The lock-free check for the I/O path. False as soon as a higher term is accepted, even if its call is still running.
-    /// </summary>
+    /// <summary>The lock-free check for the I/O path. False as soon as a higher term is accepted, even before its call ends.</summary>
     public bool IsCurrent(Term term) => Volatile.Read(ref seen) == term.Value;
 
     public static async ValueTask<TermGuard> OpenAsync(ITermStore store) => new(store, await store.ReadAsync());
@@ -48,7 +46,6 @@ internal sealed class TermGuard
         }
     }
 
-    /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
     public void Refuse(Term term)
     {
         RefuseDefault(term);

@@ -29,7 +29,6 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
     /// <summary>Bytes that were read from the disk so far. Holes are not read.</summary>
     public long BytesRead => Interlocked.Read(ref bytesRead);
 
-    /// <summary>Computes the checksums of whole blocks.</summary>
     public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
         BlockStatus status = this.CheckRead(offsetBytes, destination.Length);

@@ -2,12 +2,10 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>The progress or result of a verify.</summary>
-/// <param name="Id">The ID that the caller chose.</param>
-/// <param name="DifferentBytes">Total size of the blocks (<see cref="ChecksumDevice.BlockBytes"/>) that differed.</param>
-/// <param name="FirstDifference">Offset of the first block that differed, if any.</param>
-/// <param name="Ended">Null while the verify runs.</param>
-/// <param name="RepairedBytes">Total size of the sectors that only one disk could read, and that were copied to the other.</param>
+/// <summary>
+/// DifferentBytes counts whole blocks (<see cref="ChecksumDevice.BlockBytes"/>). RepairedBytes counts the sectors that only one disk could
+/// read. FirstDifference is an offset. Ended is null while the verify runs.
+/// </summary>
 public sealed record VerifyProgress(
     string Id,
     VerifyState State,

@@ -3,7 +3,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Replication;
 
-/// <summary>The files of one replica: disk, state, lineage and buffers.</summary>
 public interface IReplicaFiles
 {
     /// <summary>Path of the disk, for messages and the status.</summary>
@@ -26,7 +25,6 @@ public interface IReplicaFiles
 
     IReplicaStateFile OpenState();
 
-    /// <summary>Creates the directory of a new replica.</summary>
     void Create();
 
     /// <summary>Creates an empty disk. Replaces one whose creation was interrupted.</summary>
@@ -64,7 +62,6 @@ public interface IReplicaFiles
     /// <returns>Their new directory.</returns>
     string SetAside();
 
-    /// <summary>Deletes all files of a closed replica.</summary>
     void Delete();
 }
 
@@ -75,7 +72,6 @@ public interface IReplicaStateFile
     /// <returns>Null if there is no file.</returns>
     Task<StoredReplica?> ReadAsync();
 
-    /// <summary>Writes the first state of a new replica.</summary>
     Task BeginAsync(StoredReplica first);
 
     /// <summary>Durable when it returns.</summary>
@@ -93,7 +89,6 @@ public interface IBufferStore : IEpochStore
 
 public interface IReplicaLineageFiles : ILineageStore, IAsyncDisposable
 {
-    /// <summary>As <see cref="ILocalDisk.FlushFailure"/>.</summary>
     BlockStatus FlushFailure { get; }
 
     /// <summary>The number of damaged sectors in the bitmap. Their blocks count as changed.</summary>

@@ -2,7 +2,6 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Publishes the secondaries of this node, so that their primaries can connect.</summary>
 public interface IReplicationExports
 {
     /// <summary>Registers a prepared secondary. Its primary is rejected until <see cref="Publish"/>.</summary>
@@ -15,15 +14,12 @@ public interface IReplicationExports
     void Remove(string uid);
 }
 
-/// <summary>A started secondary and the rules for connections to it.</summary>
 public sealed record SecondaryOffer
 {
-    /// <summary>Names the volume, the term, and the generation of the copy.</summary>
     public required StoredReplica State { get; init; }
 
     public required SecondaryReplica Replica { get; init; }
 
-    /// <summary>The secondary disk, whose checksums a verify reads.</summary>
     public required IBlockDevice Disk { get; init; }
 
     /// <summary>Returns why a connection is rejected, or null. The argument is true for the lineage and checksum exports.</summary>
@@ -38,14 +34,11 @@ public sealed record SecondaryOffer
     /// <summary>Called when a connection has ended and its last request was answered. Must not throw.</summary>
     public required Action Disconnected { get; init; }
 
-    /// <summary>Called with the reason when the lineage that a primary announced was rejected.</summary>
     public required Action<string> AnnouncementRefused { get; init; }
 }
 
-/// <summary>A published secondary.</summary>
 public interface ISecondaryExports
 {
-    /// <summary>The name to which the primary connects.</summary>
     string Name { get; }
 
     /// <summary>Ends the connections. The primary may connect again.</summary>
@@ -55,12 +48,10 @@ public interface ISecondaryExports
     Task CloseAsync();
 }
 
-/// <summary>The agent at the other end of a connection, as its certificate describes it.</summary>
 public interface IPeerAgent
 {
     /// <summary>False if the certificate is valid for every node.</summary>
     bool NamesNode { get; }
 
-    /// <summary>Returns why it is not the agent of that node, or null.</summary>
     string? RefusalFor(string node);
 }

@@ -10,7 +10,6 @@ public enum SecondaryConnectionError
     Rejected,
 }
 
-/// <summary>A primary cannot connect to its secondary.</summary>
 public sealed class SecondaryConnectionException(SecondaryConnectionError error, string message, Exception? inner = null)
     : Exception(message, inner)
 {

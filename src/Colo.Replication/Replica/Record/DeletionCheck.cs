@@ -2,9 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// The replica's own check before it deletes data. It rejects, for example, a paused leader that calls with an old revision of the record.
-/// </summary>
+/// <summary>The replica's own check before it deletes data. It rejects, for example, a paused leader with an old record.</summary>
 internal static class DeletionCheck
 {
     /// <returns>The record; null if the volume is being deleted, or the control plane is of an older version.</returns>

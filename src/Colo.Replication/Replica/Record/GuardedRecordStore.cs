@@ -47,7 +47,6 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
 
     public Task DeleteAsync(CancellationToken token) => records.DeleteAsync(token);
 
-    /// <summary>Stores the record's ID and revision. Does nothing before the replica exists.</summary>
     public async Task StoreRevisionAsync(VolumeRecord? record)
     {
         if (record is null || metadata.Known is not { } known

@@ -43,7 +43,6 @@ public static class RecordCheck
         return record;
     }
 
-    /// <exception cref="VolumeFaultException">The record cannot be read.</exception>
     public static async Task<VolumeRecord?> ReadAsync(IVolumeRecordStore records, CancellationToken token)
     {
         try

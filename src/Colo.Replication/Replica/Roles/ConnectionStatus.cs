@@ -21,7 +21,6 @@ internal sealed class ConnectionStatus
         }
     }
 
-    /// <summary>Why the last attempt failed or the connection was lost. Otherwise empty.</summary>
     public string Failure
     {
         get
@@ -35,7 +34,6 @@ internal sealed class ConnectionStatus
         }
     }
 
-    /// <summary>The latency histogram of forwarded requests, see <see cref="LatencyBuckets"/>.</summary>
     public IReadOnlyList<long> Latencies
     {
         get

@@ -53,7 +53,6 @@ public sealed class PrimaryRole
 
     public ValueTask<BlockStatus> FlushDiskAsync() => storage.File.FlushAsync();
 
-    /// <summary>Why the secondary is not attached; empty if nothing is known.</summary>
     public string AttachFailure => link.Failure;
 
     internal PrimaryReplica Replica => replica;
@@ -63,13 +62,10 @@ public sealed class PrimaryRole
         VerifyDifferentBytes = replica.VerifyDifferentBytes,
     };
 
-    /// <summary>Opens the primary and serves the guest. I/O is held until the record confirms the term.</summary>
-    /// <param name="environment">The node.</param>
-    /// <param name="metadata">The replica's state.</param>
-    /// <param name="files">The replica's files.</param>
-    /// <param name="storage">Ownership passes to the result. If this method throws, the caller must dispose it.</param>
-    /// <param name="lineage">The caller keeps ownership.</param>
-    /// <param name="start">How the primary starts: after a crash, a promotion or a reopen.</param>
+    /// <summary>
+    /// Serves the guest, whose I/O is held until the record confirms the term. Takes ownership of the storage unless it throws, but not of
+    /// the lineage.
+    /// </summary>
     /// <param name="ended">Called on any thread when the guests are disconnected and this role must be closed.</param>
     public static async Task<PrimaryRole> OpenAsync(
         IReplicaEnvironment environment,
@@ -129,7 +125,6 @@ public sealed class PrimaryRole
         }
     }
 
-    /// <summary>Connects to the secondary and starts to forward writes. A resync, if needed, runs in the background.</summary>
     public async Task AttachAsync(PeerSpec peer, ResyncMode requested, CancellationToken token)
     {
         try
@@ -160,14 +155,12 @@ public sealed class PrimaryRole
     /// <summary>Set by the close. False if the disk failed writes that only the secondary has.</summary>
     public bool HasAllContent { get; private set; } = true;
 
-    /// <summary>Another node serves the volume, and no write is acknowledged here any more.</summary>
     public bool IsFenced => replica.ServeState is ServeState.Fenced or ServeState.Closed;
 
     public string ServeReason => replica.ServeReason;
 
     public int GuestConnections => guest.Connections;
 
-    /// <inheritdoc cref="PrimaryReplica.FailoverReason"/>
     public string? FailoverReason => replica.FailoverReason;
 
     public Task WhenInSyncAsync(CancellationToken token) => MapFaultsAsync(async () =>
@@ -192,7 +185,6 @@ public sealed class PrimaryRole
         }
     }
 
-    /// <summary>With failover, continues without the secondary. Otherwise takes a last checkpoint first.</summary>
     public Task StopAsync(bool failover, CancellationToken token) => MapFaultsAsync(async () =>
     {
         if (replica.State != ReplicationState.None)
@@ -480,8 +472,5 @@ public sealed class PrimaryRole
     }
 }
 
-/// <param name="MayHaveInFlight">True after a crash: the last writes may have reached one copy only.</param>
-/// <param name="WaitForSecondary">See <see cref="PrimaryReplicaOptions.WaitForSecondary"/>.</param>
-/// <param name="IsRetry">The primary itself asked to be reopened.</param>
-/// <param name="HasRebooted">See <see cref="PrimaryReplicaOptions.HasRebooted"/>.</param>
+/// <summary>MayHaveInFlight: after a crash, the last writes may be on one copy only. IsRetry: the primary requested the reopen.</summary>
 public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false, bool HasRebooted = false);

@@ -22,7 +22,6 @@ public sealed class PrimaryStorage : IAsyncDisposable
     public static PrimaryStorage Promoted(ILocalDisk disk, SecondaryReplica replica, Func<ValueTask> disposeMore) =>
         new(disk, replica, disposeMore);
 
-    /// <summary>The state to report while the failover is incomplete. Otherwise null.</summary>
     public ReplicaState? State => promoted?.State switch
     {
         ReplicationState.Failover => ReplicaState.FailingOver,

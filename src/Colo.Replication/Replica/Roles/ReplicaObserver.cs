@@ -5,7 +5,6 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Replication;
 
-/// <summary>Logs the events of a primary or secondary, and counts them for the status and the metrics.</summary>
 public sealed class ReplicaObserver(ILogger log, string uid, long term) : IReplicationObserver
 {
     private readonly ConcurrentDictionary<ReplicationError, long> errors = new();
@@ -16,10 +15,8 @@ public sealed class ReplicaObserver(ILogger log, string uid, long term) : IRepli
 
     public long Checkpoints => Interlocked.Read(ref checkpoints);
 
-    /// <summary>True from the buffer's request for a checkpoint until the next checkpoint.</summary>
     public bool IsCheckpointWanted => Volatile.Read(ref wanted) != 0;
 
-    /// <summary>How often each error has occurred.</summary>
     public IReadOnlyDictionary<ReplicationError, long> Errors => errors;
 
     /// <summary>A histogram of how long checkpoints held guest writes, see <see cref="LatencyBuckets"/>.</summary>

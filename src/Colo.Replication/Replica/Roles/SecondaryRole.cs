@@ -6,10 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Replication;
 
-/// <summary>
-/// A replica that is open as secondary. Owns the <see cref="SecondaryReplica"/>, its disk, the exports for the primary and the export for a
-/// secondary VM, until it is closed or promoted.
-/// </summary>
+/// <summary>Owns the <see cref="SecondaryReplica"/>, its disk and its exports, until it is closed or promoted.</summary>
 public sealed class SecondaryRole
 {
     private readonly IReplicaEnvironment environment;
@@ -64,21 +61,13 @@ public sealed class SecondaryRole
     public VolumeCounters Counters =>
         new(this, ReadOnlyDictionary<string, IReadOnlyList<long>>.Empty, observer.Errors, [], observer.Pauses);
 
-    /// <summary>Returns why it cannot be promoted to this recovery point now, or null.</summary>
     public string? PromotionRefusal(RecoveryPoint recoveryPoint) => replica.PromotionRefusal(recoveryPoint);
 
     private bool IsConnected => Volatile.Read(ref primaries) > 0;
 
-    /// <summary>Opens the secondary with its existing buffers. If replication was running, it accepts a primary at once.</summary>
-    /// <param name="environment">The node.</param>
-    /// <param name="metadata">The replica's state.</param>
-    /// <param name="files">The replica's files.</param>
-    /// <param name="lineage">The caller keeps ownership.</param>
-    /// <param name="becameStale">
-    /// Called once when the copy has lost its primary and missed writes. It must be reset before it accepts a primary again. The callback
-    /// must not block or call this object.
-    /// </param>
-    /// <param name="hasLostFlush">True if a flush failed. No flush succeeds then until the files are reopened.</param>
+    /// <summary>Uses the existing buffers. If replication was running, accepts a primary at once. The caller owns the lineage.</summary>
+    /// <param name="becameStale">Called once when the copy has lost its primary and missed writes. It must be reset before it accepts a
+    /// primary again. The callback must not block or call this object.</param>
     public static async Task<SecondaryRole> OpenAsync(
         IReplicaEnvironment environment,
         ReplicaMetadata metadata,
@@ -123,7 +112,6 @@ public sealed class SecondaryRole
     public async Task<bool> NeedsResetAsync(ResyncMode requested) =>
         requested != ResyncMode.None && (replica.State is ReplicationState.Done || hasLostFlush() || await IsStaleAsync(closing.Token));
 
-    /// <summary>Applies the settings that may change while the replica is open.</summary>
     public void Apply(ReplicaSpec spec) =>
         (replica.KeepsCheckpoint, replica.IsVmDiskReadOnly) = (!spec.WithoutCheckpoints, spec.ReadOnlyVmDisk);
 
@@ -152,7 +140,6 @@ public sealed class SecondaryRole
         }
     }
 
-    /// <summary>Disconnects the primary and takes a last checkpoint.</summary>
     public async Task StopAsync()
     {
         await StopServingAsync();
@@ -340,7 +327,6 @@ public sealed class SecondaryRole
         }
     }
 
-    /// <summary>Polls until a primary connects or the record says that this copy is out of date.</summary>
     private async Task WatchForStaleAsync()
     {
         if (await staleCheck.WaitAsync(IsStaleAsync, () => IsConnected, closing.Token))
