@@ -19,10 +19,8 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
 
     private readonly HashSet<long> tables = [];
 
-    /// <summary>Size of the tables and of the grains with data.</summary>
     public long AllocatedBytes { get; private set; }
 
-    /// <returns>The L1 table.</returns>
     public ulong[] Run()
     {
         Claim(0, geometry.ClusterBytes, 0, "header");
@@ -95,7 +93,6 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
         }
     }
 
-    /// <summary>Notes the clusters of a table. A cluster belongs to one table only.</summary>
     private void Claim(long offset, long bytes, long at, string what)
     {
         if (geometry.OffsetInCluster(offset) != 0)

@@ -13,7 +13,6 @@ internal enum RunKind
     Data,
 }
 
-/// <summary>How a run of the disk is mapped. The offset in the file is valid for <see cref="RunKind.Data"/> only.</summary>
 internal readonly record struct MappedRun(RunKind Kind, long FileOffset, long LengthBytes);
 
 /// <summary>
@@ -54,9 +53,7 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
     /// <summary>Links an L2 table, after the L1 entry was written to the file.</summary>
     public void SetTable(long diskOffset, long tableOffset) => Volatile.Write(ref l1[geometry.L1Index(diskOffset)], (ulong)tableOffset);
 
-    /// <summary>
-    /// The longest run of one kind from an offset on that is contiguous in the file. It ends at the end of the slice at the latest.
-    /// </summary>
+    /// <summary>The longest run of one kind that is contiguous in the file. It never exceeds its slice.</summary>
     public MappedRun Find(long diskOffset, long maximumBytes)
     {
         if (TableOffset(diskOffset) == 0)

@@ -6,21 +6,18 @@ public enum Qcow2Fault
 
     Unsupported,
 
-    /// <summary>The image is read-only, because it does not have the layout of a checkpoint buffer.</summary>
     NotWritable,
 
     MarkedCorrupt,
 
     InvalidField,
 
-    /// <summary>A size is above QEMU's limits.</summary>
     TooLarge,
 
     Misaligned,
 
     OutOfFile,
 
-    /// <summary>Two tables share a cluster, or data is mapped onto a table.</summary>
     Overlap,
 
     Io,

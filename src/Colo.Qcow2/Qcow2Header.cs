@@ -4,9 +4,7 @@ using Colo.Blocks;
 
 namespace Colo.Qcow2;
 
-/// <summary>
-/// The fields of a header that this project uses, each within its limits (QEMU's docs/interop/qcow2, "Header"). The limits are QEMU's.
-/// </summary>
+/// <summary>The fields that this project uses (QEMU's docs/interop/qcow2, "Header"), each within QEMU's limits.</summary>
 internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskBytes, int L1Entries, long L1Offset, string? BackingFile)
 {
     public const int MaximumClusterBits = 21;
@@ -29,7 +27,6 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
     private const ulong CompressionType = 8;
     private const ulong ExtendedL2 = 16;
 
-    /// <summary>Why the image cannot be written. Null if it has the layout of a checkpoint buffer.</summary>
     public string? WhyReadOnly { get; private init; }
 
     public static Qcow2Header Read(IImageFile file)
@@ -114,9 +111,7 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         }
     }
 
-    /// <summary>
-    /// In a checkpoint buffer the header, the refcount table and the first refcount block take a cluster each. The L1 table follows.
-    /// </summary>
+    /// <summary>The header, the refcount table and the first refcount block take a cluster each. The L1 table follows.</summary>
     public static long L1OffsetOf(Geometry geometry) => 3L << geometry.ClusterBits;
 
     public byte[] ToBytes(string? backingFormat)

@@ -115,10 +115,7 @@ public sealed partial class Qcow2Image
     public ValueTask<BlockStatus> FlushAsync() =>
         new(isClosed ? BlockStatus.Shutdown : file.IsReadOnly ? BlockStatus.Ok : file.Flush());
 
-    /// <summary>
-    /// The cost does not depend on how much is mapped. After a kill during the call, the image is consistent and may still have some
-    /// grains.
-    /// </summary>
+    /// <summary>Takes constant time. After a kill during the call, the image is consistent and may still have some grains.</summary>
     public ValueTask<BlockStatus> MakeEmptyAsync()
     {
         BlockStatus status = CheckWritable(0, 0);
@@ -135,7 +132,7 @@ public sealed partial class Qcow2Image
                 return new(status);
             }
 
-            // Nothing refers to the old clusters any more. If a later step fails, they are leaked: allocation continues after them.
+            // The old clusters are unreferenced now. If a later step fails, they leak, and allocation continues after them.
             mapping.Clear();
             nextCluster = reservedEnd;
             status = WriteEmptyRefcounts(reservedEnd);
@@ -156,7 +153,7 @@ public sealed partial class Qcow2Image
             if (!isClosed && nextCluster < reservedEnd && !file.IsReadOnly
                 && WriteRefcounts(nextCluster, (int)(reservedEnd - nextCluster), 0, out _) == BlockStatus.Ok)
             {
-                // If this fails, the clusters are leaked and nothing else is wrong.
+                // A failure only leaks the clusters.
                 file.SetLength(nextCluster << geometry.ClusterBits);
             }
 
@@ -244,7 +241,6 @@ public sealed partial class Qcow2Image
         }
     }
 
-    /// <summary>Zeroes the rest of the first and the last grain, if they are new and only partly written.</summary>
     private BlockStatus FillEnds(L2Slice slice, int index, long place, long from, long to)
     {
         int grainMask = geometry.GrainBytes - 1;
@@ -262,9 +258,7 @@ public sealed partial class Qcow2Image
             (slice[index + (int)(at >> geometry.ClusterBits)].Data >> (int)(geometry.OffsetInCluster(at) >> geometry.GrainBits) & 1) != 0;
     }
 
-    /// <summary>
-    /// Marks the grains of one slice that have no data as zero. A partly covered grain is marked whole, because it has no other content.
-    /// </summary>
+    /// <summary>Marks the grains without data as zero. A partly covered one is marked whole, because it has no other content.</summary>
     private BlockStatus MarkZero(long from, long to)
     {
         lock (changes)
@@ -334,7 +328,6 @@ public sealed partial class Qcow2Image
         return mapping.Load(offset, out slice);
     }
 
-    /// <summary>Replaces entries of a slice by <see cref="entries"/>, first in the file, then in memory.</summary>
     private BlockStatus Store(L2Slice slice, int index, int count)
     {
         for (int i = 0; i < count; i++)
@@ -354,10 +347,7 @@ public sealed partial class Qcow2Image
         return status;
     }
 
-    /// <summary>
-    /// Allocates consecutive clusters, at least one and at most <paramref name="count"/>. If the caller fails to use them, they are
-    /// leaked.
-    /// </summary>
+    /// <summary>Allocates 1 to <paramref name="count"/> consecutive clusters. They leak if the caller does not use them.</summary>
     private BlockStatus Allocate(ref int count, out long offset)
     {
         offset = 0;
@@ -376,7 +366,6 @@ public sealed partial class Qcow2Image
         return BlockStatus.Ok;
     }
 
-    /// <summary>Extends the file by a run of clusters, inside the range of one refcount block.</summary>
     private BlockStatus Reserve()
     {
         long refcountsPerBlock = geometry.ClusterBytes / 2;
@@ -400,9 +389,7 @@ public sealed partial class Qcow2Image
         return status;
     }
 
-    /// <summary>
-    /// Sets the refcounts of a run of clusters. If their refcount block does not exist, the first of them becomes that block.
-    /// </summary>
+    /// <summary>If the refcount block of these clusters does not exist, the first of them becomes that block.</summary>
     private BlockStatus WriteRefcounts(long first, int count, ushort value, out bool tookFirst)
     {
         long refcountsPerBlock = geometry.ClusterBytes / 2;
@@ -421,7 +408,6 @@ public sealed partial class Qcow2Image
         return tookFirst && status == BlockStatus.Ok ? WriteWord(tableEntry, (ulong)block) : status;
     }
 
-    /// <summary>Writes the refcounts of an image without data over those of an image of <paramref name="oldClusters"/>.</summary>
     private BlockStatus WriteEmptyRefcounts(long oldClusters)
     {
         long refcountsPerBlock = geometry.ClusterBytes / 2;

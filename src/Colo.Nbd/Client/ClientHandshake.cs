@@ -7,10 +7,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>
-/// Client side of the newstyle handshake (proto.md, "Negotiation"): greeting, TLS, features, then GO, INFO or LIST. Every length is
-/// checked before the data is read.
-/// </summary>
+/// <summary>The client's handshake (proto.md, "Negotiation"). Every length is checked before the data is read.</summary>
 internal sealed class ClientHandshake
 {
     private const int ExportNameZeroes = 124;

@@ -52,7 +52,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             return;
         }
 
-        // Try the addresses in getaddrinfo order and report the last failure.
         IPAddress[] addresses = Dns.GetHostAddresses(endpoint.Host!);
         for (int i = 0; i < addresses.Length; i++)
         {
@@ -340,9 +339,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
     }
 }
 
-/// <summary>
-/// The stream below SslStream. After the TLS handshake it buffers writes, because SslStream cannot handle a partial send.
-/// </summary>
+/// <summary>The stream below SslStream. It buffers writes after the handshake, because SslStream cannot handle a partial send.</summary>
 internal sealed class TlsInnerStream(ClientTransport transport) : Stream
 {
     private readonly Lock gate = new();

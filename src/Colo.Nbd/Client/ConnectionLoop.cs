@@ -3,7 +3,6 @@ using Colo.Blocks;
 
 namespace Colo.Nbd.Client;
 
-/// <summary>The thread of a client. It connects, receives until the connection ends, and then fails the remaining requests.</summary>
 internal sealed class ConnectionLoop : IAsyncDisposable
 {
     /// <summary>Time that the server gets after NBD_CMD_DISC to send its last replies.</summary>

@@ -22,11 +22,10 @@ public sealed record NbdClientOptions
     public int MaxPayloadBytes { get; init; } = NbdLimits.MaxPayloadBytes;
 
     /// <summary>
-    /// Payloads up to this size (0 to 1 MiB) are copied, so that a batch needs one send. Larger ones are sent from the caller's buffer.
+    /// Payloads up to this size are copied, so that a batch needs one send. Larger ones are sent from the caller's buffer.
     /// </summary>
     public int CoalesceBytes { get; init; } = 32 << 10;
 
-    /// <summary>16 KiB to 64 MiB.</summary>
     public int ReceiveBufferBytes { get; init; } = 1 << 20;
 
     /// <summary>Maximum time to poll for a reply before sleeping (see <see cref="AdaptivePoll"/>). Zero disables polling.</summary>
@@ -102,7 +101,6 @@ public sealed record NbdTlsClientOptions
     /// <summary>Expected name in the server's certificate. Defaults to the endpoint's host, or "localhost" for a unix socket.</summary>
     public string? ServerName { get; init; }
 
-    /// <summary>If false, any certificate with a valid chain is accepted.</summary>
     public bool VerifyServerName { get; init; } = true;
 
     /// <summary>Replaces the name check after the chain is validated. Returns the reason for a rejection, or null.</summary>

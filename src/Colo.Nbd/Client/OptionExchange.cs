@@ -11,10 +11,8 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
     /// <summary>Maximum number of replies to one option. A list of exports needs the most.</summary>
     private const int MaxReplies = 16384;
 
-    /// <summary>The server's last error message, truncated.</summary>
     public string RefusalText { get; private set; } = "";
 
-    /// <summary>Sends an option and returns the final reply, which is ACK or an error.</summary>
     public NbdOptionReply Ask(NbdOption option, ReadOnlySpan<byte> data, OptionReplyHandler? onReply)
     {
         Send(option, data);

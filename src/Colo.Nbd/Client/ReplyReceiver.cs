@@ -31,7 +31,6 @@ internal sealed class ReplyReceiver(
         Extents,
     }
 
-    /// <summary>Returns when the server closes the connection.</summary>
     public void Run(ClientTransport transport)
     {
         int received;
@@ -382,10 +381,7 @@ internal sealed class ReplyReceiver(
     };
 }
 
-/// <summary>Header of a simple, structured or extended reply (proto.md, "Transmission").</summary>
-/// <param name="Error">Valid only in a simple reply.</param>
-/// <param name="Offset">Set only in an extended reply.</param>
-/// <param name="PayloadBytes">Not validated yet.</param>
+/// <summary>Error is valid only in a simple reply, and Offset only in an extended one. PayloadBytes is not validated yet.</summary>
 internal readonly record struct ReplyHeader(
     bool IsSimple, uint Error, ulong Cookie, NbdReplyType Type, bool IsDone, long? Offset, ulong PayloadBytes, int HeaderBytes)
 {
@@ -393,7 +389,6 @@ internal readonly record struct ReplyHeader(
     private const int ChunkBytes = 20;
     private const int ExtendedBytes = 32;
 
-    /// <exception cref="NbdClientException">The magic does not match the negotiated format.</exception>
     public static bool TryParse(ReadOnlySpan<byte> bytes, NbdExportInfo negotiated, NbdEndpoint endpoint, out ReplyHeader header)
     {
         header = default;

@@ -130,7 +130,7 @@ internal sealed class RequestPipeline : IBatchSink
     }
 
     /// <summary>
-    /// Stops sending after the transport was aborted. Fails the checkpoints in flight. <see cref="Close"/> fails the other requests.
+    /// Call after the transport was aborted. Fails the checkpoints in flight. <see cref="Close"/> fails the other requests.
     /// </summary>
     public void Detach()
     {
@@ -496,6 +496,5 @@ internal sealed class SendBatch(int coalesceBytes)
         segments[segmentCount++] = segment;
     }
 
-    /// <summary>Bytes of the buffer, or the payload of <paramref name="Request"/> in place.</summary>
     private readonly record struct Segment(int Start, int Length, PendingRequest? Request);
 }

@@ -11,10 +11,8 @@ internal enum ReplyFormat
     Extended,
 }
 
-/// <param name="Stream">The transport, or TLS over it.</param>
 internal sealed record NegotiatedSession(
     Stream Stream, NbdExport Export, ReplyFormat Format, bool BaseAllocation = false, bool Checkpoint = false)
 {
-    /// <summary>The export's device, or this connection's <see cref="IClientDevice"/>.</summary>
     public IBlockDevice Device { get; init; } = Export.Device;
 }

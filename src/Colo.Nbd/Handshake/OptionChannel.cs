@@ -4,9 +4,7 @@ using Colo.Nbd.Wire;
 
 namespace Colo.Nbd.Handshake;
 
-/// <summary>
-/// Reads options and writes their replies. Never reads ahead, so that plaintext sent before STARTTLS cannot pass as encrypted data.
-/// </summary>
+/// <summary>Never reads ahead, so that plaintext sent before STARTTLS cannot pass as encrypted data.</summary>
 internal sealed class OptionChannel(Stream stream)
 {
     private const int OptionHeaderBytes = 16;

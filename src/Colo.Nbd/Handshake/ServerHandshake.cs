@@ -7,8 +7,7 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Nbd.Handshake;
 
 /// <summary>
-/// Server side of the fixed newstyle handshake (proto.md, "Handshake phase"). It blocks. The caller enforces the timeout by closing the
-/// stream.
+/// The server's handshake (proto.md, "Handshake phase"). It blocks. The caller enforces the timeout by closing the stream.
 /// </summary>
 internal sealed class ServerHandshake
 {
@@ -22,7 +21,6 @@ internal sealed class ServerHandshake
     private readonly Func<NbdExport, NbdPeer, EnterResult> enter;
     private bool noZeroes;
 
-    /// <param name="token">Cancels a call to the provider.</param>
     public ServerHandshake(
         Stream transport,
         NbdPeer peer,
@@ -350,10 +348,8 @@ internal sealed class ExportLookup(INbdExportProvider provider, NbdPeer peer, Ca
         new(NbdOptionReply.ErrorShutdown, $"export '{export.Name}' is closed");
 }
 
-/// <summary>A fatal protocol error. The server closes the connection.</summary>
 internal sealed class HandshakeException(string message, Exception? inner = null) : Exception(message, inner);
 
-/// <summary>The option gets an error reply, and the handshake continues.</summary>
 internal sealed class OptionRefusedException(NbdOptionReply reply, string message) : Exception(message)
 {
     public NbdOptionReply Reply { get; } = reply;

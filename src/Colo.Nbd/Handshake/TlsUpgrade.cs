@@ -10,7 +10,6 @@ internal static class TlsUpgrade
 {
     private const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
 
-    /// <param name="certificate">The verified client certificate, or null if none was required.</param>
     public static SslStream Authenticate(Stream transport, NbdServerTls tls, out X509Certificate2? certificate)
     {
         X509Certificate2Collection? authorities = tls.ClientAuthorities?.Invoke();

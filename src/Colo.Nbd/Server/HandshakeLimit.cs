@@ -9,7 +9,6 @@ public sealed class HandshakeLimit(int maxCount = 256)
 {
     private readonly Lock gate = new();
 
-    /// <summary>The oldest first.</summary>
     private readonly List<Handshake> handshakes = [];
 
     private sealed record Handshake(object Origin, Action Abort);

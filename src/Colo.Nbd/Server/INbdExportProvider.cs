@@ -30,7 +30,6 @@ public sealed class NbdExportAnswer
 
     public static NbdExportAnswer Serve(NbdExport export) => new(export, NbdOptionReply.Ack, string.Empty);
 
-    /// <summary>The export does not exist. The client may retry later.</summary>
     public static NbdExportAnswer Unknown(string message) => new(null, NbdOptionReply.ErrorUnknown, message);
 
     public static NbdExportAnswer RefusedByPolicy(string message) => new(null, NbdOptionReply.ErrorPolicy, message);

@@ -62,7 +62,6 @@ internal sealed class NbdConnection
 
     public NbdConnectionInfo? Info { get; private set; }
 
-    /// <summary>Sequence number of this connection within its export.</summary>
     public long Entry { get; set; }
 
     /// <summary>The device may be executing requests of this connection. Guarded by the export's lock.</summary>
@@ -94,7 +93,6 @@ internal sealed class NbdConnection
         }
     }
 
-    /// <summary>Closes the connection without waiting for pending requests.</summary>
     public void Abort()
     {
         // Close the transport first. The client must not see the error of an aborted request, because it may reconnect and retry.

@@ -16,7 +16,6 @@ public sealed class NbdExport
 
     private bool closed;
 
-    /// <param name="name">At most 4096 bytes of UTF-8, without NUL.</param>
     public NbdExport(string name, IBlockDevice device)
     {
         if (name.Contains('\0', StringComparison.Ordinal) || Encoding.UTF8.GetByteCount(name) > NbdLimits.MaxStringBytes)
@@ -34,7 +33,6 @@ public sealed class NbdExport
 
     public string? Description { get; init; }
 
-    /// <summary>Rejects writes with EPERM, even if the device is writable.</summary>
     public bool IsReadOnly { get; init; }
 
     /// <summary>Closes the connection instead of replying ESHUTDOWN. QEMU retries a request only after a transport error.</summary>
@@ -91,9 +89,7 @@ public sealed class NbdExport
         return Task.WhenAll(ends);
     }
 
-    /// <summary>
-    /// Like <see cref="DisconnectAllAsync"/>, but also rejects new connections and unfinished handshakes with ERR_SHUTDOWN.
-    /// </summary>
+    /// <summary>Like <see cref="DisconnectAllAsync"/>, but also rejects new connections and handshakes with ERR_SHUTDOWN.</summary>
     public Task CloseAsync()
     {
         lock (connections)

@@ -15,10 +15,7 @@ public enum NbdOperation
     Checkpoint,
 }
 
-/// <param name="Requests">Includes failed requests.</param>
-/// <param name="Bytes">Counts only successful requests.</param>
-/// <param name="TotalTime">Time spent in the device.</param>
-/// <param name="LatencyBuckets">Histogram with the bounds <see cref="LatencyBuckets.UpperBounds"/>.</param>
+/// <summary>Requests includes failed ones, and Bytes does not. TotalTime is the time spent in the device.</summary>
 public sealed record NbdOperationSnapshot(long Requests, long Bytes, long Errors, TimeSpan TotalTime, IReadOnlyList<long> LatencyBuckets);
 
 /// <summary>Each connection has its own counters, to avoid contention on the hot path. A snapshot adds them up.</summary>

@@ -58,7 +58,6 @@ internal static class ListenerSockets
         }
     }
 
-    /// <summary>Deletes the socket file of a killed process.</summary>
     private static void RemoveStale(string path)
     {
         if (!File.Exists(path))

@@ -6,10 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Nbd.Server;
 
-/// <summary>
-/// A fixed newstyle NBD server with one thread per connection. It does not own the exports or their devices. Stop the server or close the
-/// export before disposing a device.
-/// </summary>
+/// <summary>One thread per connection. It does not own the exports. Stop it or close the export before disposing a device.</summary>
 public sealed class NbdServer : IAsyncDisposable
 {
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
@@ -43,7 +40,6 @@ public sealed class NbdServer : IAsyncDisposable
     /// <summary>Includes unfinished handshakes.</summary>
     public int ConnectionCount => connections.Count;
 
-    /// <summary>Binds all listeners or none, then accepts connections.</summary>
     public Task StartAsync(CancellationToken cancellationToken = default)
     {
         cancellationToken.ThrowIfCancellationRequested();

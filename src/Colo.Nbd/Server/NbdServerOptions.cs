@@ -5,7 +5,6 @@ namespace Colo.Nbd.Server;
 
 public sealed record NbdServerOptions
 {
-    /// <summary>May be empty if all connections come through <see cref="NbdServer.Serve"/>.</summary>
     public IReadOnlyList<NbdListener> Listeners { get; init; } = [];
 
     public NbdServerTls? Tls { get; init; }
@@ -14,10 +13,8 @@ public sealed record NbdServerOptions
 
     public int MaxHandshakesPerAddress { get; init; } = NbdLimits.MaxHandshakesPerAddress;
 
-    /// <summary>Limits unfinished handshakes. Servers of one process can share it.</summary>
     public HandshakeLimit Handshakes { get; init; } = new();
 
-    /// <summary>Limits established connections. Servers of one process can share it.</summary>
     public ConnectionLimit Connections { get; init; } = new(NbdLimits.MaxConnections);
 
     /// <summary>Prevents the clients of one export from using up <see cref="Connections"/>. Null means no limit.</summary>
@@ -26,15 +23,10 @@ public sealed record NbdServerOptions
     /// <summary>The server disconnects a client that reads nothing for this long while replies are waiting.</summary>
     public TimeSpan SendStall { get; init; } = NbdLimits.SendStall;
 
-    /// <summary>
-    /// Maximum time to poll for a request before sleeping (see <see cref="AdaptivePoll"/>). The default covers the round trip of a
-    /// replicated write. Zero disables polling.
-    /// </summary>
+    /// <summary>See <see cref="AdaptivePoll"/>. The default covers the round trip of a replicated write. Zero disables polling.</summary>
     public TimeSpan BusyPoll { get; init; } = TimeSpan.FromMicroseconds(200);
 
-    /// <summary>
-    /// TCP keepalive timeout, at least 2 s. It detects a client that lost power. Null uses the kernel's default of hours.
-    /// </summary>
+    /// <summary>TCP keepalive timeout, at least 2 s. It detects a client that lost power. Null: the kernel's default of hours.</summary>
     public TimeSpan? PeerSilence { get; init; }
 
     /// <summary>Maximum number of pending requests per connection. Further requests wait in the socket.</summary>

@@ -232,7 +232,6 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 
 internal interface INonBlockingSend
 {
-    /// <summary>Returns the number of bytes sent, which may be 0.</summary>
     int TrySend(ReadOnlySpan<byte> buffer);
 }
 

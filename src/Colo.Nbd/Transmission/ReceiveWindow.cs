@@ -2,10 +2,7 @@ using System.Buffers;
 
 namespace Colo.Nbd.Transmission;
 
-/// <summary>
-/// Keeps each request contiguous in a receive buffer, so that the device gets the payload without a copy. Only the session's thread uses
-/// it.
-/// </summary>
+/// <summary>Keeps each request contiguous, so that the device gets the payload without a copy. Not thread-safe.</summary>
 internal sealed class ReceiveWindow
 {
     /// <summary>If at least this much of a payload is missing, a receive stops at its end. That avoids moving the next request.</summary>
@@ -88,10 +85,8 @@ internal sealed class ReceiveBuffer
 
     public int Capacity { get; }
 
-    /// <summary>Parsed so far.</summary>
     public int Start { get; private set; }
 
-    /// <summary>Received so far.</summary>
     public int End { get; private set; }
 
     public int Available => End - Start;
@@ -109,7 +104,6 @@ internal sealed class ReceiveBuffer
 
     public void Consume(int count) => Start += count;
 
-    /// <summary>Moves the unread bytes to the front. Requires <see cref="IsExclusive"/>.</summary>
     public void Compact()
     {
         Unread.CopyTo(array);
@@ -135,7 +129,6 @@ internal sealed class ReceiveBuffer
     }
 }
 
-/// <summary>Limits the total size of one connection's receive buffers.</summary>
 internal sealed class ReceiveBufferPool(int standardBytes, long maxBytes)
 {
     private long rentedBytes;

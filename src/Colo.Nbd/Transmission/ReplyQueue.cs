@@ -227,7 +227,6 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         }
     }
 
-    /// <summary>Sends until the queue is empty, or until the socket is full and this thread must not block.</summary>
     private void SendGathered(bool mayWait)
     {
         try
@@ -406,16 +405,13 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     }
 }
 
-/// <summary>
-/// A buffer for replies. The queue, each reservation and each unsent segment hold a reference, counted under the queue's lock.
-/// </summary>
+/// <summary>The queue, each reservation and each unsent segment hold a reference, counted under the queue's lock.</summary>
 internal sealed class SendChunk(int capacityBytes)
 {
     public byte[] Array { get; } = ArrayPool<byte>.Shared.Rent(capacityBytes);
 
     public int Capacity { get; } = capacityBytes;
 
-    /// <summary>Offset of the first unreserved byte.</summary>
     public int Tail { get; set; }
 
     public int References { get; set; } = 1;

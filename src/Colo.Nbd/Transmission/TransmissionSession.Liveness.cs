@@ -57,8 +57,6 @@ internal sealed partial class TransmissionSession
 
     public void WaitUntilPumpedOrProbed(long entry) => WaitWhile(() => pumping && HasUnprobedRequests(entry));
 
-    /// <summary>
-    /// True if requests are pending or starting, and the client has passed no probe since number <paramref name="entry"/> was drawn.
-    /// </summary>
+    /// <summary>True if requests are pending or starting, and the client has passed no probe since that entry was drawn.</summary>
     public bool HasUnprobedRequests(long entry) => (pumping || HasPending) && Volatile.Read(ref aliveSince) < entry;
 }

@@ -132,9 +132,9 @@ internal sealed partial class TransmissionSession
         Signal();
     }
 
-    /// <summary>Queues the reply and updates the metrics. Runs on the thread that completed the request.</summary>
-    /// <param name="reservation">Holds the data of a read.</param>
-    /// <param name="filled">The result of a block status request. This method clears it.</param>
+    /// <summary>
+    /// Runs on the thread that completed the request. Clears <paramref name="filled"/>, the result of a block status request.
+    /// </summary>
     private void Reply(
         in RequestHeader request, ReplyReservation reservation, List<BlockExtent>? filled, BlockStatus status, long elapsedTicks)
     {
@@ -282,10 +282,8 @@ internal sealed partial class TransmissionSession
 
         public RequestHeader Request { get; private set; }
 
-        /// <summary>Set only for a write.</summary>
         public ReceiveBuffer? Payload { get; private set; }
 
-        /// <summary>Set only for a read.</summary>
         public ReplyReservation Reservation { get; private set; }
 
         public List<BlockExtent>? Extents { get; private set; }

@@ -173,7 +173,6 @@ internal sealed partial class TransmissionSession
         return PumpResult.Closed;
     }
 
-    /// <summary>Call after <see cref="PumpResult.Blocked"/>.</summary>
     public void WaitUntilUnblocked() => WaitWhile(() => !closed && IsBlocked());
 
     /// <summary>Waits for all pending requests and releases the buffer. This must be the last call.</summary>

@@ -12,9 +12,7 @@ namespace Colo.Nbd.Wire;
 /// </remarks>
 internal struct AdaptivePoll(TimeSpan longest)
 {
-    /// <summary>
-    /// A switch to a thread that serves one small request and back takes a few microseconds; a time slice takes milliseconds.
-    /// </summary>
+    /// <summary>Switching to a thread that serves one small request takes microseconds. A time slice takes milliseconds.</summary>
     private const long ContendedMicroseconds = 100;
 
     /// <summary>Number of waits without polling after contention. Each new attempt may cost a time slice.</summary>
@@ -52,7 +50,6 @@ internal struct AdaptivePoll(TimeSpan longest)
         return false;
     }
 
-    /// <summary>Call after a successful receive.</summary>
     public void Found()
     {
         if (waitingSince == 0)

@@ -14,7 +14,7 @@ public static class NbdLimits
     /// <summary>Options in one handshake; qemu and libnbd need fewer than twenty.</summary>
     public const int MaxOptions = 256;
 
-    /// <summary>Extents in one block status reply: 8 KiB of descriptors; clients ask again from where it ends.</summary>
+    /// <summary>8 KiB of descriptors per reply. A client continues from the end of the reply.</summary>
     public const int MaxExtents = 1024;
 
     public static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);

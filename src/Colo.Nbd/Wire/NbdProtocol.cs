@@ -1,6 +1,5 @@
 namespace Colo.Nbd.Wire;
 
-/// <summary>The magic numbers of the NBD protocol (proto.md, under the names its reference header uses).</summary>
 public static class NbdMagic
 {
     /// <summary>"NBDMAGIC", first eight bytes of every server.</summary>
@@ -58,7 +57,6 @@ public enum NbdInfo : ushort
     BlockSize = 3,
 }
 
-/// <summary>NBD_CMD_*, and one extension.</summary>
 public enum NbdCommand : ushort
 {
     Read = 0,

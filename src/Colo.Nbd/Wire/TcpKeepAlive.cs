@@ -8,9 +8,7 @@ internal static class TcpKeepAlive
     /// <summary>The kernel counts probes in whole seconds.</summary>
     public static readonly TimeSpan Shortest = TimeSpan.FromSeconds(2);
 
-    /// <summary>
-    /// tcp(7), TCP_USER_TIMEOUT: how long sent data and probes may stay without an acknowledgement. .NET has no name for it.
-    /// </summary>
+    /// <summary>TCP_USER_TIMEOUT of tcp(7): how long sent data may stay unacknowledged. .NET has no name for it.</summary>
     private const int UserTimeout = 18;
 
     /// <summary>Sends a probe each second. The kernel checks the limit when a probe is due; half a second less makes sure that it acts at
