@@ -1,9 +1,6 @@
 namespace Colo.Cli;
 
-/// <summary>
-/// The name that this process was started with. One executable serves as coloctl and, by a link named kubectl-colo in PATH, as `kubectl
-/// colo`; kubectl asks a program named kubectl_complete-colo for completions.
-/// </summary>
+/// <summary>One executable serves as coloctl and, through links in PATH, as kubectl-colo and kubectl_complete-colo.</summary>
 internal static class CalledAs
 {
     private static readonly string Program = FirstArgument();
@@ -14,9 +11,7 @@ internal static class CalledAs
 
     public static string Command => Plugin || PluginCompletion ? "kubectl colo" : "coloctl";
 
-    /// <summary>
-    /// The original argv[0]. The runtime's argument list names the assembly instead, and /proc/self/exe names the link's target.
-    /// </summary>
+    /// <summary>The runtime's argv[0] names the assembly, and /proc/self/exe names the link's target.</summary>
     private static string FirstArgument()
     {
         string commandLine = File.ReadAllText("/proc/self/cmdline");

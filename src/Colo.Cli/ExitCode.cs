@@ -6,16 +6,16 @@ public static class ExitCode
 
     public const int Failed = 1;
 
-    /// <summary>The command line or the manifest is wrong, or names a volume that is not there; nothing was done.</summary>
+    /// <summary>The command line or the manifest is invalid, or the volume does not exist. Nothing was changed.</summary>
     public const int Usage = 2;
 
-    /// <summary>The wait timed out. The operation continues in the background.</summary>
+    /// <summary>The operation continues in the background.</summary>
     public const int TimedOut = 3;
 
     /// <summary>The control loop, the cluster or the operator is unreachable.</summary>
     public const int NotRunning = 4;
 
-    /// <summary>verify: the copies differed, and the differences were repaired.</summary>
+    /// <summary>A verify found and repaired differences.</summary>
     public const int Different = 5;
 }
 

@@ -2,7 +2,6 @@ using Prometheus;
 
 namespace Colo.Kubernetes;
 
-/// <summary>The standard metrics of controller-runtime and client-go, in the default registry.</summary>
 internal static class KubernetesMetrics
 {
     private static readonly string[] QueueLabels = ["name"];

@@ -25,7 +25,6 @@ internal sealed class ClusterConnection : IDisposable
     /// <summary>Null inside a pod, where there is no kubeconfig.</summary>
     public string? Context { get; }
 
-    /// <summary>From --namespace, then from the context, then "default".</summary>
     public string Namespace { get; }
 
     public TimeSpan Timeout { get; }
@@ -48,9 +47,7 @@ internal sealed class ClusterConnection : IDisposable
         }
     }
 
-    /// <summary>
-    /// Uses kubectl's search order: the given file, $KUBECONFIG (merged), ~/.kube/config, then the pod's service account.
-    /// </summary>
+    /// <summary>kubectl's order: the given file, $KUBECONFIG (merged), ~/.kube/config, the pod's service account.</summary>
     private static KubernetesClientConfiguration Configuration(string? kubeconfig, string? context)
     {
         string? several = Environment.GetEnvironmentVariable("KUBECONFIG");
@@ -75,7 +72,6 @@ internal sealed class ClusterConnection : IDisposable
             : throw new FileNotFoundException($"there is no {path}; give one with --kubeconfig or $KUBECONFIG");
     }
 
-    /// <summary>The first file that defines a cluster, user or context wins.</summary>
     private static K8SConfiguration Merged(string[] files)
     {
         K8SConfiguration[] each = [.. files.Select(Kubeconfig.Parse)];

@@ -3,10 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>
-/// Options of all cluster commands. The root command has them too, so that `kubectl colo -n vms status` works like `kubectl colo status -n
-/// vms`.
-/// </summary>
+/// <summary>The root command has these options too, so that `kubectl colo -n vms status` works.</summary>
 internal static class ClusterOptions
 {
     /// <summary>A read takes milliseconds, so waiting longer than this is pointless.</summary>

@@ -6,10 +6,7 @@ using Colo.Kubernetes;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>
-/// A ReplicatedVolume in raw and parsed form. An unparsable object (from another version, or violating the schema) is still listed by name,
-/// with the reason.
-/// </summary>
+/// <summary>An object that cannot be parsed is still listed by name, with the reason.</summary>
 internal sealed class ClusterVolume
 {
     private readonly Resource<JsonObject> resource;

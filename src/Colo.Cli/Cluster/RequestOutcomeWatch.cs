@@ -10,13 +10,10 @@ internal enum RequestProgress
 {
     Pending,
 
-    /// <summary>The annotation is gone, but the status has no result yet.</summary>
     Taken,
 
-    /// <summary>The result is in status.lastRequest: fulfilled, refused or failed.</summary>
     Answered,
 
-    /// <summary>A later request of the same kind took its place.</summary>
     Replaced,
 }
 
@@ -65,7 +62,6 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         }
     }
 
-    /// <summary>Waits for the next state of the volume (null: deleted). Seen is false if none arrived in time.</summary>
     private async Task<(bool Seen, ClusterVolume? Volume)> NextAsync(
         ChannelReader<ClusterVolume?> states, Informer<JsonObject> informer, CancellationToken token)
     {

@@ -34,7 +34,6 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
         }
     }
 
-    /// <summary>As kubectl prints it: the object, or a List of them.</summary>
     public string Document(IReadOnlyList<ClusterVolume> volumes)
     {
         JsonObject document = Name is not null && volumes.Count == 1

@@ -8,9 +8,7 @@ internal static class VerifyWatch
 {
     private static readonly TimeSpan Poll = TimeSpan.FromSeconds(1);
 
-    /// <summary>
-    /// The operator writes the status shortly after the verify starts. If the agent dies in between, the status never shows it.
-    /// </summary>
+    /// <summary>The status is written shortly after the verify starts. If the agent dies in between, it never shows the verify.</summary>
     private static readonly TimeSpan AppearsWithin = TimeSpan.FromSeconds(60);
 
     /// <param name="limit">Null: no timeout.</param>

@@ -9,9 +9,7 @@ internal sealed class VolumeClient
 {
     public const string Plural = "replicatedvolumes";
 
-    /// <summary>
-    /// Uses raw JSON, so that machine-readable output is the API server's own document and one unparsable object does not hide the others.
-    /// </summary>
+    /// <summary>Raw JSON keeps machine-readable output unchanged, and one unparsable object does not hide the others.</summary>
     private static readonly ResourceType<JsonObject> Type =
         new(ReplicatedVolume.Group, ReplicatedVolume.Version, Plural) { Kind = ReplicatedVolume.KindName };
 

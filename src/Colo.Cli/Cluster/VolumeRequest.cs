@@ -4,10 +4,7 @@ using Colo.Contracts;
 
 namespace Colo.Cli.Cluster;
 
-/// <summary>
-/// A request to the operator, as an annotation. The operator writes the result to status.lastRequest and removes the annotation.
-/// </summary>
-/// <param name="Verb">The verb in status.lastRequest. The annotation is <c>colo.dev/VERB</c>.</param>
+/// <summary>The annotation <c>colo.dev/VERB</c>. The operator writes the result to status.lastRequest and removes it.</summary>
 internal sealed record VolumeRequest(string Verb, string Value)
 {
     private const string AcceptDataLossKey = ReplicatedVolume.Group + "/accept-data-loss";
@@ -21,7 +18,6 @@ internal sealed record VolumeRequest(string Verb, string Value)
     /// <summary>The UID of the volume whose acknowledged writes may be lost; null: none may.</summary>
     public string? AcceptDataLoss { get; init; }
 
-    /// <summary>For a failover. Null: use the spec's value.</summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 
     /// <summary>The value only has to differ from that of an earlier request.</summary>

@@ -37,7 +37,7 @@ internal static class AgentCommands
             (LocalLayout layout, LocalState state, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
             if (process.Pid is { } pid)
             {
-                Console.WriteLine($"the agent of {process.Node} runs already (pid {pid})");
+                Console.WriteLine($"the agent of {process.Node} is already running (pid {pid})");
                 return ExitCode.Ok;
             }
 
@@ -59,7 +59,7 @@ internal static class AgentCommands
         {
             (_, _, AgentProcess process) = Find(parsed, parsed.GetValue(node)!);
             bool stopped = parsed.GetValue(kill) ? await process.KillAsync(token) : await process.StopAsync(token);
-            Console.WriteLine(stopped ? $"the agent of {process.Node} is gone" : $"the agent of {process.Node} does not run");
+            Console.WriteLine(stopped ? $"the agent of {process.Node} has stopped" : $"the agent of {process.Node} is not running");
             return ExitCode.Ok;
         });
         return command;
@@ -85,7 +85,6 @@ internal static class AgentCommands
         return command;
     }
 
-    /// <summary>The control loop itself; `up` starts it in the background.</summary>
     public static Command Control()
     {
         Command command = new("control", "Run the control loop here (what `up` starts in the background)") { Hidden = true };

@@ -37,7 +37,6 @@ internal static class CommonOptions
         },
     };
 
-    /// <summary>An enum option. Its error message lists the valid names instead of the type.</summary>
     public static Option<T?> Choice<T>(string description, params string[] names)
         where T : struct, Enum => new(names[0], names[1..])
         {

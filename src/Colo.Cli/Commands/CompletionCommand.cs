@@ -3,10 +3,7 @@ using System.CommandLine.Completions;
 
 namespace Colo.Cli.Commands;
 
-/// <summary>
-/// Completion in the shell. The scripts call back with what is typed so far; kubectl does the same through a program named
-/// kubectl_complete-colo in PATH, which is a link to this one.
-/// </summary>
+/// <summary>The shell scripts call this program with the typed words. kubectl does that through the link kubectl_complete-colo.</summary>
 internal static class CompletionCommand
 {
     /// <summary>The first argument of a completion callback. The typed words follow, ending with the one to complete.</summary>

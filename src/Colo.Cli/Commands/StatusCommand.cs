@@ -108,7 +108,6 @@ internal static class StatusCommand
         }
     }
 
-    /// <returns>Driven is true if the control loop answered. Otherwise the status comes from the records and the agents.</returns>
     private static async Task<(IReadOnlyList<VolumeReport> Reports, bool Driven)> ReadAsync(
         LocalLayout layout, string? volume, CancellationToken token)
     {

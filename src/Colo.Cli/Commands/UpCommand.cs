@@ -38,7 +38,7 @@ internal static class UpCommand
         List<ReplicatedVolume> asked = ReadManifests(files);
         string binary = AgentBinary.Find();
 
-        // Refuses a wrong manifest before anything is created.
+        // Reject an invalid manifest before anything is created.
         LocalState state = Merge(LocalState.Load(layout), asked, restart);
         using (await InstallationLock.TakeAsync(layout, token))
         {
@@ -191,7 +191,7 @@ internal static class UpCommand
         foreach (AgentProcess process in processes.Where(p => hasNewPool && p.Pid is not null))
         {
             // An agent reads its pools only at startup. Restart one at a time, so that each volume keeps a running replica.
-            Console.Error.WriteLine($"the agent of {process.Node} is started again, because there is a new storage pool");
+            Console.Error.WriteLine($"the agent of {process.Node} is restarted, because there is a new storage pool");
             await process.StopAsync(token);
             process.Start(binary, state.Pools);
             await process.WaitUntilAnsweringAsync(token);

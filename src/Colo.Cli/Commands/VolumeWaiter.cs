@@ -8,7 +8,6 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(100);
 
-    /// <returns>The volumes once the condition holds. Null on timeout.</returns>
     public async Task<IReadOnlyList<VolumeReport>?> UntilAsync(
         string? name, Func<ReplicatedVolumeStatus, bool> wanted, TimeSpan bound, CancellationToken token)
     {

@@ -1,6 +1,5 @@
 namespace Colo.Cli.Local;
 
-/// <summary>Finds colo-agent through COLO_AGENT, next to coloctl, or in the build output of the same repository.</summary>
 public static class AgentBinary
 {
     public const string Variable = "COLO_AGENT";
@@ -25,10 +24,7 @@ public static class AgentBinary
             ExitCode.Usage, $"{Name} is neither next to coloctl nor built in this repository; name it in {Variable}");
     }
 
-    /// <summary>
-    /// REPOSITORY/src/Colo.Cli/bin/Release/net10.0 -> REPOSITORY/src/Colo.Agent/bin/Release/net10.0. It is looked for nowhere else: another
-    /// user may have put a program of that name into a directory above.
-    /// </summary>
+    /// <summary>Looks only in src/Colo.Agent/bin, because another user may have planted a program in a parent directory.</summary>
     private static string? FromBuildOutput()
     {
         string own = Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory);

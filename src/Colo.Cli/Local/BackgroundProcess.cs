@@ -3,9 +3,7 @@ using System.Globalization;
 
 namespace Colo.Cli.Local;
 
-/// <summary>
-/// A detached process with a pid file. The file includes the process's start time, so that a reused pid is never signalled.
-/// </summary>
+/// <summary>The pid file includes the process's start time, so that a reused pid is never signalled.</summary>
 public sealed class BackgroundProcess(string pidFile, string logFile)
 {
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);

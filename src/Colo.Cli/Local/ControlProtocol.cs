@@ -10,7 +10,6 @@ namespace Colo.Cli.Local;
 /// <param name="Volume">Its name; null: all (status) or the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
-    /// <summary>The target node of a switchover (null: the current secondary) or of a resync.</summary>
     public string? To { get; init; }
 
     public string? Id { get; init; }

@@ -1,9 +1,6 @@
 namespace Colo.Cli.Local;
 
-/// <summary>
-/// The guest's stable path: a symbolic link to the primary's socket. It is replaced by rename, so a reconnecting client always finds the
-/// old or the new primary.
-/// </summary>
+/// <summary>A link to the primary's socket. It is replaced by rename, so a client always finds the old or the new primary.</summary>
 internal static class GuestLink
 {
     public static void Point(string link, string socket)

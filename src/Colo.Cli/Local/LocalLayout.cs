@@ -67,9 +67,7 @@ public sealed class LocalLayout
 
     public string AgentMemoryBuffers(string node) => Path.Combine(MemoryBuffers, node);
 
-    /// <summary>
-    /// A link that always leads to the present primary's socket, so that a guest reconnects to the same path after a failover.
-    /// </summary>
+    /// <summary>A link to the current primary's socket, so that a guest reconnects to the same path after a failover.</summary>
     public string GuestSocket(string volume) => Path.Combine(Run, volume + ".sock");
 
     /// <summary>

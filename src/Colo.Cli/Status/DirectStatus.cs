@@ -4,7 +4,6 @@ using Colo.Control;
 
 namespace Colo.Cli.Status;
 
-/// <summary>Reads the status from the records and the agents if the control loop is not running.</summary>
 public static class DirectStatus
 {
     public static async Task<IReadOnlyList<VolumeReport>> ReadAsync(LocalLayout layout, LocalState state, CancellationToken token)

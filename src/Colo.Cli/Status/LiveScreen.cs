@@ -3,10 +3,7 @@ using Spectre.Console;
 
 namespace Colo.Cli.Status;
 
-/// <summary>
-/// Redraws frames in place on the alternate screen, as `watch` does. Dispose restores the main screen and prints the last frame. Without a
-/// terminal, frames are appended.
-/// </summary>
+/// <summary>Redraws like `watch`, and prints the last frame when it is disposed. Without a terminal, frames are appended.</summary>
 internal sealed class LiveScreen : IDisposable
 {
     // Line wrapping (mode 7) is off on the alternate screen, because a wrapped line would scroll the frame.

@@ -3,10 +3,7 @@ using Spectre.Console;
 
 namespace Colo.Cli.Status;
 
-/// <summary>
-/// Human-readable output. Colours are used only on a terminal, so that CI environment variables cannot put escape sequences into a pipe.
-/// NO_COLOR (no-color.org) and TERM=dumb are honoured.
-/// </summary>
+/// <summary>Uses colours only on a terminal, so that CI environment variables cannot put escape sequences into a pipe.</summary>
 internal static class Terminal
 {
     /// <summary>Wide, so that scripts get unwrapped lines.</summary>

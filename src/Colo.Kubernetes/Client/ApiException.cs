@@ -49,10 +49,8 @@ public sealed class ApiException : IOException
 
     public ApiErrorKind Kind { get; }
 
-    /// <summary>The HTTP status, or the code of a watch's ERROR event. Null if there was no response.</summary>
     public int? StatusCode { get; }
 
-    /// <summary>The Status object's machine-readable reason, e.g. AlreadyExists.</summary>
     public string? Reason { get; }
 
     public TimeSpan? RetryAfter { get; init; }

@@ -35,7 +35,6 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
         }
     }
 
-    /// <summary>Opens a streaming response. The timeout covers only the headers.</summary>
     public async Task<HttpResponseMessage> OpenAsync(string path, TimeSpan timeout, CancellationToken token)
     {
         using CancellationTokenSource limit = new(timeout, time);
@@ -103,7 +102,6 @@ internal sealed class ApiRequests(IKubernetes client, TimeProvider time)
     }
 }
 
-/// <summary>The error fields of metav1.Status. They are null if the body is something else, such as a proxy's error page.</summary>
 internal readonly record struct ApiStatus(int? Code, string? Reason, string? Message, TimeSpan? RetryAfter)
 {
     public static ApiStatus Parse(ReadOnlySpan<byte> json)

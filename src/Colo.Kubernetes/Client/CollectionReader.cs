@@ -6,9 +6,7 @@ namespace Colo.Kubernetes;
 
 internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> type, ListOptions options)
 {
-    /// <summary>
-    /// Enough for 4,000 objects of 8 KiB. A longer page is read again with a smaller page size. The largest object in etcd has 1.5 MiB.
-    /// </summary>
+    /// <summary>Enough for 4,000 objects of 8 KiB. A longer page is read again with a smaller page size.</summary>
     private const int MaxPageBytes = 32 << 20;
 
     /// <summary>The page size to fall back to if an unpaged list is too long.</summary>
@@ -41,7 +39,6 @@ internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> 
         return await WatchStream<T>.OpenAsync(response, type, idle, time, token);
     }
 
-    /// <summary>Throws <see cref="ApiErrorKind.Expired"/> if the resource version of the first page expires.</summary>
     public async IAsyncEnumerable<ListPage<T>> PagesAsync(int pageSize, TimeSpan timeout, [EnumeratorCancellation] CancellationToken token)
     {
         string? next = null;

@@ -15,7 +15,6 @@ internal sealed class ListPage<T>
 
     public string ResourceVersion { get; private set; } = string.Empty;
 
-    /// <summary>Null on the last page.</summary>
     public string? Continue { get; private set; }
 
     public static ListPage<T> Parse(ReadOnlySpan<byte> json, ResourceType<T> type)

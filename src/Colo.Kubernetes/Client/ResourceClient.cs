@@ -53,7 +53,6 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
-    /// <summary>The whole collection, read in pages of one consistent resource version.</summary>
     public Task<ResourceList<T>> ListAsync(ListOptions options, CancellationToken token) =>
         new CollectionReader<T>(requests, Type, options).ListAsync(PageSize, RequestTimeout, token);
 
@@ -88,7 +87,6 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/json-patch+json"), token);
 
-    /// <summary>Requests deletion, only of the object with <paramref name="uid"/> if that is given. False if there is no object.</summary>
     public async Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token)
     {
         JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions" };

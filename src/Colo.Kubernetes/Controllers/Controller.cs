@@ -4,7 +4,6 @@ namespace Colo.Kubernetes;
 
 public sealed class Controller(WorkQueue queue, IReconciler reconciler, ControllerOptions options, TimeProvider time, ILogger log)
 {
-    /// <summary>Runs until cancelled, then waits for the running reconciles.</summary>
     public Task RunAsync(CancellationToken token)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(options.Workers, 1);

@@ -1,6 +1,5 @@
 namespace Colo.Kubernetes;
 
-/// <summary>Schedules keys on one timer. If a key is scheduled twice, the earlier time applies.</summary>
 internal sealed class DelayedKeys : IDisposable
 {
     /// <summary>Superseded entries are removed if they outnumber the keys by more than this.</summary>

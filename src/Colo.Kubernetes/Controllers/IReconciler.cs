@@ -1,9 +1,6 @@
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// Moves one object towards its desired state. It is called after every change, failure and restart, so it must act on the current state
-/// and not on what it did before.
-/// </summary>
+/// <summary>Called after every change, failure and restart. It must act on the current state, not on what it did before.</summary>
 public interface IReconciler
 {
     ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token);

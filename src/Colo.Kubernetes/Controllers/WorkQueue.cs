@@ -15,10 +15,8 @@ public sealed class WorkQueue : IDisposable
     /// <summary>Pending keys that no worker holds.</summary>
     private readonly Channel<ObjectKey> ready = Channel.CreateUnbounded<ObjectKey>();
 
-    /// <summary>Keys that were added and not taken yet, with the time of the first add.</summary>
     private readonly Dictionary<ObjectKey, long> pending = [];
 
-    /// <summary>Keys being worked on, with the time they were taken.</summary>
     private readonly Dictionary<ObjectKey, long> taken = [];
     private readonly Dictionary<ObjectKey, int> failures = [];
     private readonly DelayedKeys delayed;
@@ -64,7 +62,6 @@ public sealed class WorkQueue : IDisposable
         delayed.Add(key, delay);
     }
 
-    /// <summary>Adds the key after its backoff, which grows until <see cref="Forget"/>.</summary>
     public void AddRateLimited(ObjectKey key)
     {
         int before;

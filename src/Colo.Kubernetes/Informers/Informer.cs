@@ -51,7 +51,6 @@ public sealed class Informer<T>
 
     public event Action<UnreadableObject>? Unreadable;
 
-    /// <summary>Completes when the first list is cached and <see cref="Changed"/> was raised for it.</summary>
     public Task Synced => synced.Task;
 
     /// <summary>Time since the last event, bookmark or list. Null before the first list.</summary>
@@ -64,7 +63,6 @@ public sealed class Informer<T>
     /// <summary>Returns a snapshot, which is reused until an object changes.</summary>
     public IReadOnlyList<Resource<T>> List() => cache.List();
 
-    /// <summary>Runs until cancelled, and retries after every failure.</summary>
     public async Task RunAsync(CancellationToken token)
     {
         while (!token.IsCancellationRequested)

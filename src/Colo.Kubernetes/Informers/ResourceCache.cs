@@ -52,7 +52,6 @@ internal sealed class ResourceCache<T>
         }
     }
 
-    /// <summary>Replaces the content. Objects that the list lacks are reported as deleted.</summary>
     public IEnumerable<ResourceChange<T>> Replace(ResourceList<T> list)
     {
         HashSet<ObjectKey> present = [.. list.Items.Select(i => i.Key), .. list.Unreadable.Select(u => u.Key)];

@@ -1,9 +1,6 @@
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// A change of one object. <see cref="Old"/> is null for a creation, and <see cref="New"/> for a deletion. Intermediate states may be
-/// skipped.
-/// </summary>
+/// <summary>Old is null for a creation, and New for a deletion. Intermediate states may be skipped.</summary>
 public readonly record struct ResourceChange<T>(Resource<T>? Old, Resource<T>? New)
 {
     public ObjectKey Key => (New ?? Old)!.Key;

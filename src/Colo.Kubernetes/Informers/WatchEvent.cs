@@ -10,7 +10,6 @@ internal enum WatchEventKind
     Unreadable,
 }
 
-/// <summary>One line of a watch. Parsing an ERROR line throws an <see cref="ApiException"/>.</summary>
 internal readonly record struct WatchEvent<T>(
     WatchEventKind Kind, string ResourceVersion, Resource<T>? Resource = null, UnreadableObject Unreadable = default)
 {

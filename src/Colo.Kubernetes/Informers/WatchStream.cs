@@ -42,10 +42,6 @@ internal sealed class WatchStream<T> : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// Returns null if the server ended the watch or the idle timeout passed. Throws <see cref="ApiException"/> if the connection broke
-    /// or the server sent an ERROR.
-    /// </summary>
     public async ValueTask<WatchEvent<T>?> NextAsync(CancellationToken token)
     {
         while (true)

@@ -3,9 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Colo.Kubernetes;
 
-/// <summary>
-/// Elects a leader through a Lease. A process that loses leadership exits, so that none of its unfinished work continues.
-/// </summary>
+/// <summary>A process that loses leadership exits, so that none of its unfinished work continues.</summary>
 public sealed class LeaderElectionService
 {
     public const int LostExitCode = 70;

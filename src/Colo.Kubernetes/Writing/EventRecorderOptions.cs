@@ -14,10 +14,8 @@ public sealed record EventRecorderOptions
     /// <summary>source.host and reportingInstance: pod or node.</summary>
     public string Instance { get; init; } = string.Empty;
 
-    /// <summary>Size of the token bucket that limits the Events of one object.</summary>
     public int Burst { get; init; } = 25;
 
-    /// <summary>Time in which the bucket gains one token.</summary>
     public TimeSpan RefillInterval { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>Events that wait to be sent; the oldest are dropped.</summary>

@@ -43,7 +43,6 @@ internal sealed class EventSender(IKubernetes client, EventRecorderOptions optio
         seen.EventName = name;
     }
 
-    /// <summary>Returns false if the Event has expired. The API server keeps Events for an hour.</summary>
     private async Task<bool> RaiseAsync(EventKey key, SeenEvent seen, string name, CancellationToken token)
     {
         JsonObject patch = new() { ["count"] = seen.Count, ["lastTimestamp"] = Time(key.At) };

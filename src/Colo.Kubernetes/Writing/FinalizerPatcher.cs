@@ -19,7 +19,6 @@ public sealed class FinalizerPatcher<T>(IKubernetes client, ResourceType<T> type
     public Task<Resource<T>?> AddAsync(Resource<T> seen, string finalizer, CancellationToken token) =>
         PatchAsync(seen, present => present.Contains(finalizer) ? present : [.. present, finalizer], isAdded: true, token);
 
-    /// <summary>Returns null if the object is gone.</summary>
     public Task<Resource<T>?> RemoveAsync(Resource<T> seen, Func<string, bool> which, CancellationToken token) =>
         PatchAsync(seen, present => present.Any(which) ? [.. present.Where(f => !which(f))] : present, isAdded: false, token);
 

@@ -10,7 +10,6 @@ public enum StatusWriteOutcome
 
     Written,
 
-    /// <summary>The object is gone, or another one has its name.</summary>
     Gone,
 
     /// <summary>The spec or a foreign field has changed since the caller read the object. Reconcile again.</summary>
@@ -27,10 +26,7 @@ public sealed record StatusWriterOptions
     public int MaxAttempts { get; init; } = 5;
 }
 
-/// <summary>
-/// Writes the changed fields of a status as a merge patch that is conditional on the resource version. Retries conflicts and transient
-/// failures on the latest object.
-/// </summary>
+/// <summary>Writes changed fields as a merge patch that is conditional on the resource version. Retries on the latest object.</summary>
 public sealed class StatusWriter<T>(IKubernetes client, ResourceType<T> type, StatusWriterOptions options, TimeProvider time)
 {
     private static readonly TimeSpan MinBackoff = TimeSpan.FromMilliseconds(50);
