@@ -12,10 +12,7 @@ public readonly record struct Duration : IComparable<Duration>, IComparable
 {
     public const string Allowed = "a number with h, m, s or ms, or several of them, such as 30s, 500ms or 1h30m";
 
-    /// <summary>
-    /// The pattern for the CRD. Every match is below <see cref="Longest"/>, so <see cref="TryParse"/> can read any value that the API
-    /// server stores.
-    /// </summary>
+    /// <summary>The pattern for the CRD. Every match is below <see cref="Longest"/>, so every stored value can be parsed.</summary>
     public const string Pattern =
         @"^(0|([0-9]{1,5}(\.[0-9]{1,6})?h|[0-9]{1,7}(\.[0-9]{1,6})?m|[0-9]{1,9}(\.[0-9]{1,6})?s|[0-9]{1,12}(\.[0-9]{1,6})?ms){1,4})$";
 

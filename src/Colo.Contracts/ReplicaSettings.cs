@@ -34,9 +34,7 @@ public sealed record ReplicaSettings
 
     public string Json { get; private init; } = "";
 
-    /// <summary>
-    /// Identifies <see cref="Json"/>. The agent reports it, so that the operator knows whether to send the settings again.
-    /// </summary>
+    /// <summary>Identifies <see cref="Json"/>. The agent reports it, so that the operator knows whether to resend.</summary>
     public string Hash { get; private init; } = "";
 
     private static IEnumerable<SpecField> Sections =>
@@ -137,9 +135,7 @@ public sealed record ReplicaSettings
     }
 }
 
-/// <summary>
-/// Stores settings as they were received. A replica must open even if another version stored a value that this one rejects.
-/// </summary>
+/// <summary>Stores settings as received. A replica must open even if another version stored a value that this one rejects.</summary>
 public sealed class StoredSettingsConverter : JsonConverter<ReplicaSettings>
 {
     public override ReplicaSettings Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>

@@ -21,9 +21,7 @@ public sealed class CertificateFiles(TlsOptions options, TimeProvider time, ILog
 
     public bool IsEnabled => options.IsEnabled;
 
-    /// <summary>The certificate that is in use now. Read this property for each handshake.</summary>
-    /// <exception cref="IOException">The files have never been readable.</exception>
-    /// <exception cref="CryptographicException">The files have never been valid.</exception>
+    /// <summary>Read this property for each handshake. It throws if the files have never been valid.</summary>
     public CertificateSet Current
     {
         get

@@ -2,9 +2,7 @@ using System.Net;
 
 namespace Colo.Hosting;
 
-/// <summary>
-/// Limits the connections of a listener, in total and per client IP. Peers on a unix socket count only towards the total. Thread-safe.
-/// </summary>
+/// <summary>Thread-safe. Peers on a unix socket count only towards the total.</summary>
 public sealed class ConnectionCounts(int most, int mostPerAddress)
 {
     private readonly Lock gate = new();

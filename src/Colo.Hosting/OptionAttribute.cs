@@ -33,7 +33,6 @@ public sealed class OptionGroupAttribute(string prefix = "") : Attribute
 
 public interface IProgramOptions
 {
-    /// <summary>Contradictions between options. Each message names the options.</summary>
     IEnumerable<string> Faults();
 }
 

@@ -4,10 +4,7 @@ using System.CommandLine.Parsing;
 
 namespace Colo.Hosting;
 
-/// <summary>
-/// The command line of a program whose options are the properties of <typeparamref name="T"/>. Each option can also be set in the
-/// environment. The command line takes precedence.
-/// </summary>
+/// <summary>Makes the properties of <typeparamref name="T"/> options. The command line overrides the environment.</summary>
 public sealed class ProgramCommand<T>
     where T : IProgramOptions, new()
 {

@@ -61,7 +61,6 @@ internal sealed class ProgramOption
 
     public string[] Split(string text) => IsRepeatable ? text.Split(',') : [text];
 
-    /// <returns>An error message that names the option, or null.</returns>
     public string? Set(object options, IReadOnlyList<string> texts)
     {
         (object? value, string allowed) = IsRepeatable ? Pairs(texts) : Parse(texts.Count == 0 ? "true" : texts[^1]);
@@ -75,7 +74,6 @@ internal sealed class ProgramOption
         return null;
     }
 
-    /// <returns>The value (null if the text is invalid) and a description of the allowed values.</returns>
     private (object? Value, string Allowed) Parse(string text)
     {
         if (Type == typeof(bool))

@@ -2,7 +2,6 @@ using Colo.Contracts;
 
 namespace Colo.Hosting;
 
-/// <summary>Mutual TLS between operator and agents: a directory, or three files, or nothing.</summary>
 public class TlsOptions
 {
     [Option("DIR", "directory with tls.crt, tls.key and ca.crt, such as a mounted Secret of type kubernetes.io/tls")]

@@ -9,7 +9,6 @@ namespace Colo.Contracts;
 /// </summary>
 public static class CertificateNames
 {
-    /// <summary>May call agents.</summary>
     public const string Operator = "colo-operator";
 
     /// <summary>An agent; its subject is its node.</summary>

@@ -37,7 +37,6 @@ public sealed class SpecField
     /// <summary>The path below <c>spec</c>, such as <c>failover.heartbeatTimeout</c>.</summary>
     public string Path { get; }
 
-    /// <summary>The type of the property, without <see cref="Nullable{T}"/>.</summary>
     public Type Type { get; }
 
     /// <summary>The initial value of the property. Null if the field is required or has no default.</summary>

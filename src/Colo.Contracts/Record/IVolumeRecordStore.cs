@@ -31,6 +31,5 @@ public interface IVolumeRecordStore
     /// <exception cref="ArgumentException"><paramref name="next"/> belongs to another volume or has a lower term.</exception>
     Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token);
 
-    /// <summary>Also succeeds if there is no record.</summary>
     Task DeleteAsync(CancellationToken token);
 }

@@ -53,13 +53,11 @@ public sealed record VolumeRecord
 
     public string Uid { get; }
 
-    /// <summary>Increases with each change of the primary.</summary>
     public long Term { get; init; }
 
     /// <summary>Name of the only node that may acknowledge writes under <see cref="Term"/>.</summary>
     public string Primary { get; init; }
 
-    /// <summary>Node name; empty if there is none.</summary>
     public string Secondary { get; init; }
 
     public SecondaryState SecondaryState { get; init; }
@@ -67,9 +65,7 @@ public sealed record VolumeRecord
     /// <summary>The store increases this with each change. 0 means that the record is not stored yet.</summary>
     public long Revision { get; init; }
 
-    /// <summary>
-    /// A random ID that distinguishes this record from a later one of the same volume. Empty if an older version wrote it.
-    /// </summary>
+    /// <summary>A random ID that distinguishes this record from a later one. Empty if an older version wrote it.</summary>
     public string RecordId { get; init; }
 
     /// <summary>

@@ -183,7 +183,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         }
     }
 
-    /// <summary>An exclusive flock, which the kernel frees when its holder dies.</summary>
     private FileStream Lock()
     {
         string path = System.IO.Path.Combine(directory, uid + ".lock");
@@ -201,7 +200,6 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         }
     }
 
-    /// <param name="json">An indented object with at least one member.</param>
     private static byte[] Seal(ReadOnlySpan<byte> json)
     {
         if (!json.EndsWith(ObjectEnd))

@@ -42,14 +42,12 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
     /// <summary>Timeout of one request. It is short, because the caller may be holding a guest's writes and will retry.</summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
-    /// <inheritdoc cref="VolumeRecordFile.DamagedCountsAsLost"/>
     public bool DamagedCountsAsLost { get; init; }
 
     private sealed record Found(VolumeRecord? Record, string ResourceVersion);
 
     public async Task<VolumeRecord?> ReadAsync(CancellationToken token) => (await FindAsync(token))?.Record;
 
-    /// <exception cref="InvalidDataException">The ReplicatedVolume does not exist.</exception>
     public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token)
     {
         ArgumentNullException.ThrowIfNull(first);
@@ -76,7 +74,6 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
     public Task DeleteAsync(CancellationToken token) =>
         ChangeAsync(found => found?.Record is null ? null : NullFields(), token);
 
-    /// <param name="decide">Returns the fields to write, or null to leave the record unchanged.</param>
     private async Task<RecordChange> ChangeAsync(Func<Found?, JsonObject?> decide, CancellationToken token)
     {
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
@@ -189,7 +186,6 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         }
     }
 
-    /// <exception cref="InvalidDataException">Another object has taken the name.</exception>
     private Found Parse(JsonElement volume)
     {
         JsonElement? metadata = Member(volume, "metadata");
