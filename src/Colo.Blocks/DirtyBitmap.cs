@@ -187,7 +187,7 @@ public sealed class DirtyBitmap
         ArgumentOutOfRangeException.ThrowIfNegative(lengthBytes);
         if (grainBytes <= 0 || !BitOperations.IsPow2(grainBytes))
         {
-            throw new ArgumentOutOfRangeException(nameof(grainBytes), grainBytes, "a power of two is needed");
+            throw new ArgumentOutOfRangeException(nameof(grainBytes), grainBytes, "must be a power of two");
         }
 
         return (lengthBytes / grainBytes) + (lengthBytes % grainBytes == 0 ? 0 : 1);

@@ -28,7 +28,7 @@ public sealed record ListenAddress(IPEndPoint? Tcp, string? UnixPath)
     }
 
     public static ListenAddress Parse(string text) =>
-        TryParse(text, out ListenAddress? address) ? address : throw new FormatException($"IP:port or unix:/path, not '{text}'");
+        TryParse(text, out ListenAddress? address) ? address : throw new FormatException($"expected IP:port or unix:/path, not '{text}'");
 
     public override string ToString() => UnixPath is null ? Tcp!.ToString() : UnixPrefix + UnixPath;
 }

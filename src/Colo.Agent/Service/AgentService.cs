@@ -101,7 +101,7 @@ public sealed class AgentService(
             string uid = request.Uid.Length == 0 ? "" : PrepareParser.ParseUid(request.Uid);
             using StatusBroadcaster.Watcher watcher = broadcaster.TryWatch(uid, options.Limits.MaxWatchers)
                 ?? throw new VolumeFaultException(
-                    VolumeFaultKind.Exhausted, $"{options.Limits.MaxWatchers} streams of Watch are open (--max-watchers)");
+                    VolumeFaultKind.Exhausted, $"{options.Limits.MaxWatchers} Watch streams are open (--max-watchers)");
             using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken);
             using PeriodicTimer heartbeat = new(HeartbeatInterval, time);
             Task stopping = Task.Delay(Timeout.InfiniteTimeSpan, lifetime.ApplicationStopping);

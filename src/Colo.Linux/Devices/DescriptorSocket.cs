@@ -83,7 +83,7 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 
         if (Libc.SendMessage(socket.SafeHandle, &header, Constants.MSG_NOSIGNAL) < 0)
         {
-            throw Errno.LastError($"the descriptors of '{message.Name}' cannot be passed on");
+            throw Errno.LastError($"the descriptors of '{message.Name}' cannot be sent");
         }
 
         GC.KeepAlive(message);

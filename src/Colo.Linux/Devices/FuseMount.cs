@@ -61,7 +61,7 @@ public sealed unsafe class FuseMount : IDisposable
         {
             if (Libc.Syscall(Constants.SYS_fsconfig, context.DangerousGetHandle(), command, keyBytes, valueBytes, 0) < 0)
             {
-                throw Errno.LastError(key is null ? "a FUSE file system cannot be mounted" : $"FUSE refuses {key}={value}");
+                throw Errno.LastError(key is null ? "a FUSE file system cannot be mounted" : $"FUSE rejected {key}={value}");
             }
         }
         finally

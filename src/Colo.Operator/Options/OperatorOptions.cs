@@ -73,12 +73,12 @@ public sealed class OperatorOptions : IProgramOptions
 
         foreach (string name in WatchNamespaces.Where(n => !VolumeRules.IsName(n)))
         {
-            yield return $"--watch-namespaces: names of namespaces, not '{name}'";
+            yield return $"--watch-namespaces: expected namespace names, not '{name}'";
         }
 
         if (!VolumeRules.IsName(AgentServiceAccount))
         {
-            yield return $"--agent-service-account: a service account's name, not '{AgentServiceAccount}'";
+            yield return $"--agent-service-account: expected the name of a service account, not '{AgentServiceAccount}'";
         }
 
         if (SigningCertificateFile.Length > 0 != SigningKeyFile.Length > 0)

@@ -56,7 +56,7 @@ public sealed partial class PrimaryReplica
             (local, options, time) = (primary.local, primary.options, primary.time);
             lineage = attachment.Mode == AttachMode.Recopy ? null : primary.lineage;
             mayMissWrites = primary.lineage is { Record.MayMissWrites: true };
-            toCopy = attachment.ToCopy ?? throw new ArgumentException("nothing is to be copied", nameof(attachment));
+            toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
             startedAt = time.GetTimestamp();

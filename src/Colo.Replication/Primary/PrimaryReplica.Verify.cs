@@ -97,7 +97,7 @@ public sealed partial class PrimaryReplica
         }
         catch (OperationCanceledException)
         {
-            run.End(VerifyState.Interrupted, $"the secondary is not attached any more: {serve.Reason}");
+            run.End(VerifyState.Interrupted, $"the secondary is no longer attached: {serve.Reason}");
         }
         catch (Exception e)
         {
