@@ -22,7 +22,6 @@ LIST
 
 test_requirements() {
   demo_requirements
-  kubernetes_requirements
   # The test guest boots the distribution's kernel with its virtio modules.
   echo "linux-image-cloud-$(dpkg --print-architecture 2>/dev/null || echo amd64) /boot/vmlinuz-*"
   cat <<'LIST'
@@ -47,29 +46,6 @@ prometheus          promtool
 etcd-server         etcd
 faketime            faketime
 LIST
-}
-
-# eng/kube.sh builds Kubernetes with these. They are not needed once the programs are in its cache.
-kubernetes_requirements() {
-  local cache=${COLO_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/kube}
-  if [[ ! -x ${KUBEBUILDER_ASSETS:-}/kube-apiserver && -z $(compgen -G "$cache/v*/kube-apiserver") ]]; then
-    cat <<'LIST'
-golang-go                             go
-golang-github-modern-go-reflect2-dev  /usr/share/gocode/src/github.com/modern-go/reflect2
-dpkg-dev                              dpkg-source
-make                                  make
-patch                                 patch
-rsync                                 rsync
-gcc                                   gcc
-libc6-dev                             /usr/include/stdio.h
-LIST
-  fi
-  if [[ ! -x $cache/clients/kubectl || ! -x $cache/clients/helm ]]; then
-    cat <<'LIST'
-npm                                   npm
-unzip                                 unzip
-LIST
-  fi
 }
 
 cluster_requirements() {

@@ -100,7 +100,7 @@ main() {
   mkdir -p "$results"
   local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end
   mapfile -t names < <(select_projects)
-  # On a new machine these compile Kubernetes. That time must not count against a project's limit.
+  # On a new machine these install Kubernetes and compile an API server. That time must not count against a project's limit.
   if [[ ${TESTS:-} != unit ]]; then
     eng/kube.sh >/dev/null
     eng/crdserver/build.sh >/dev/null
@@ -110,7 +110,7 @@ main() {
   if eng/precompile.sh --check; then export DOTNET_ROOT=$PWD/artifacts/runtime; fi
   # The tests bring their own authorities. Each process that uses TLS would parse the machine's.
   export SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/nonexistent
-  # Idle threads of the API server and etcd would spin. This comes late, because it would slow down compiling them.
+  # Idle threads of the API server and etcd would spin. This comes late, because it would slow down compiling crdserver.
   export GOMAXPROCS=1
   SECONDS=0
   for name in "${names[@]}"; do

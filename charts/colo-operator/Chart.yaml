@@ -4,8 +4,8 @@ description: Keeps disks of virtual machines on two nodes (QEMU's COLO block rep
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# 1.20 is not supported. It is allowed only because the tests of this project run on it.
-kubeVersion: ">=1.30.0-0 || ~1.20.0-0"
+# Admission policies, and tokens that name the node of their pod, need 1.30. So does a writable status of a volume that breaks a newer rule.
+kubeVersion: ">=1.30.0-0"
 keywords: [storage, replication, virtualization, kubevirt, qemu, failover]
 annotations:
   licenses: Apache-2.0

@@ -66,26 +66,6 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{- /* The tests run on Kubernetes 1.20, which has only policy/v1beta1. */ -}}
-{{- define "colo-operator.pdbApiVersion" -}}
-{{- if and (semverCompare ">=1.21-0" .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "policy/v1") -}}
-policy/v1
-{{- else -}}
-policy/v1beta1
-{{- end -}}
-{{- end -}}
-
-{{- /* Admission policies, and tokens that name the node of their pod, need Kubernetes 1.30. Only they stop an agent from making any
-node the primary of any volume, so the chart never disables them by itself. */ -}}
-{{- define "colo-operator.hasAdmissionPolicy" -}}
-{{- if .Values.admissionPolicy.enabled -}}
-{{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version -}}
-{{- fail (printf "Kubernetes %s cannot limit what an agent writes: that takes 1.30. With --set admissionPolicy.enabled=false you accept that the token of one node's agent can make any node the primary of any volume, and so overwrite or stop every disk" .Capabilities.KubeVersion.Version) -}}
-{{- end -}}
-true
-{{- end -}}
-{{- end -}}
-
 {{- /* True if the chart owns the CA's key. The operator then signs a certificate for each node. */ -}}
 {{- define "colo-operator.signsAgents" -}}
 {{- if and (eq .Values.tls.mode "selfSigned") (not .Values.tls.agentHostPath) }}true{{ end -}}

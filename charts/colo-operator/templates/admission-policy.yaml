@@ -1,4 +1,4 @@
-{{- if include "colo-operator.hasAdmissionPolicy" . }}
+{{- if .Values.admissionPolicy.enabled }}
 {{- $agent := printf "system:serviceaccount:%s:%s" .Release.Namespace (include "colo-operator.agentServiceAccount" .) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

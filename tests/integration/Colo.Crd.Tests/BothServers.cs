@@ -1,27 +1,27 @@
 namespace Colo.Crd.Tests;
 
-// These tests run on a current API server, and on the old one that the other integration tests use.
+// These tests run on the kube-apiserver that the other integration tests use, and on the newer server of eng/crdserver.
 
-public sealed class InstallOnOldestTests(OldestKubernetes crd) : InstallTests(crd);
+public sealed class InstallOnPinnedTests(PinnedKubernetes crd) : InstallTests(crd);
 
 public sealed class InstallOnCurrentTests(CurrentKubernetes crd) : InstallTests(crd);
 
-public sealed class ValidManifestOnOldestTests(OldestKubernetes crd) : ValidManifestTests(crd);
+public sealed class ValidManifestOnPinnedTests(PinnedKubernetes crd) : ValidManifestTests(crd);
 
 public sealed class ValidManifestOnCurrentTests(CurrentKubernetes crd) : ValidManifestTests(crd);
 
-public sealed class InvalidManifestOnOldestTests(OldestKubernetes crd) : InvalidManifestTests(crd);
+public sealed class InvalidManifestOnPinnedTests(PinnedKubernetes crd) : InvalidManifestTests(crd);
 
 public sealed class InvalidManifestOnCurrentTests(CurrentKubernetes crd) : InvalidManifestTests(crd);
 
-public sealed class ChangeOnOldestTests(OldestKubernetes crd) : ChangeTests(crd);
+public sealed class ChangeOnPinnedTests(PinnedKubernetes crd) : ChangeTests(crd);
 
 public sealed class ChangeOnCurrentTests(CurrentKubernetes crd) : ChangeTests(crd);
 
-public sealed class StatusOnOldestTests(OldestKubernetes crd) : StatusTests(crd);
+public sealed class StatusOnPinnedTests(PinnedKubernetes crd) : StatusTests(crd);
 
 public sealed class StatusOnCurrentTests(CurrentKubernetes crd) : StatusTests(crd);
 
-public sealed class ServerSideApplyOnOldestTests(OldestKubernetes crd) : ServerSideApplyTests(crd);
+public sealed class ServerSideApplyOnPinnedTests(PinnedKubernetes crd) : ServerSideApplyTests(crd);
 
 public sealed class ServerSideApplyOnCurrentTests(CurrentKubernetes crd) : ServerSideApplyTests(crd);

@@ -25,16 +25,16 @@ public abstract class ChangeTests(CrdFixture crd)
         (string space, KubeAnswer old) = await NewVolumeAsync(spec, diskSize: Spec(spec).Size.ToString());
         KubeAnswer changed = await ChangeAsync(space, change);
         VolumeChangeRule rule = VolumeRules.Changes.Single(r => r.Path == path);
-        if (crd.KnowsRules)
+        changed.Causes.ShouldHaveSingleItem().ShouldSatisfyAllConditions(
+            c => c.ShouldStartWith($"spec.{path}: Invalid value"), c => c.ShouldEndWith(": " + rule.Message));
+
+        JsonObject wanted = Given.Volume(spec)["spec"]!.AsObject();
+        foreach ((string field, JsonNode? value) in Given.Volume(change)["spec"]!.AsObject())
         {
-            changed.Causes.ShouldHaveSingleItem().ShouldSatisfyAllConditions(
-                c => c.ShouldStartWith($"spec.{path}: Invalid value"), c => c.ShouldEndWith(": " + rule.Message));
+            wanted[field] = value!.DeepClone();
         }
-        else
-        {
-            changed.IsSuccess.ShouldBeTrue(changed.Body.ToJsonString());
-            VolumeRules.Changes.Where(r => !r.Holds(Spec(old), Spec(changed))).ShouldBe([rule]);
-        }
+
+        VolumeRules.Changes.Where(r => !r.Holds(Spec(old), Spec(wanted.ToJsonString()))).ShouldBe([rule]);
     }
 
     [Fact]
@@ -58,7 +58,7 @@ public abstract class ChangeTests(CrdFixture crd)
 
         // From here on an agent may be making the disk.
         (await crd.PatchAsync(space, "disk", """{"status": {"currentPrimary": "node-a"}}""", "/status")).IsSuccess.ShouldBeTrue();
-        (await ChangeAsync(space, "{'size': '2Gi'}")).IsSuccess.ShouldBe(!crd.KnowsRules);
+        (await ChangeAsync(space, "{'size': '2Gi'}")).IsSuccess.ShouldBeFalse();
     }
 
     [Fact]
@@ -66,7 +66,7 @@ public abstract class ChangeTests(CrdFixture crd)
     {
         (string space, _) = await NewVolumeAsync("{'size': '20Gi'}", diskSize: "10Gi");
         (await ChangeAsync(space, "{'failover': {'policy': 'Manual'}}")).IsSuccess.ShouldBeTrue("other changes do not wait for that");
-        (await ChangeAsync(space, "{'size': '15Gi'}")).IsSuccess.ShouldBe(!crd.KnowsRules);
+        (await ChangeAsync(space, "{'size': '15Gi'}")).IsSuccess.ShouldBeFalse();
         KubeAnswer corrected = await ChangeAsync(space, "{'size': '10240Mi'}");
         corrected.IsSuccess.ShouldBeTrue(corrected.Body.ToJsonString());
     }

@@ -16,22 +16,17 @@ public abstract class CrdFixture : IAsyncLifetime
 
     public Kubectl Admin => Server.Admin;
 
-    /// <summary>True if the server evaluates CEL rules. Kubernetes 1.20 drops them from the CRD.</summary>
-    public bool KnowsRules { get; private set; }
-
     public static string File { get; } = Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");
 
     public async ValueTask InitializeAsync()
     {
         await StartAsync();
-        JsonNode version = (await Admin.JsonAsync("version"))["serverVersion"]!;
-        KnowsRules = int.Parse(((string)version["minor"]!).TrimEnd('+'), CultureInfo.InvariantCulture) >= 30;
-        await InstallAsync(Server, File, validate: KnowsRules);
+        await InstallAsync(Server, File);
     }
 
-    public static async Task InstallAsync(KubeApiServer server, string file, bool validate = true)
+    public static async Task InstallAsync(KubeApiServer server, string file)
     {
-        await server.Admin.OutputAsync("apply", validate ? "--validate=true" : "--validate=false", "-f", file);
+        await server.Admin.OutputAsync("apply", "-f", file);
         await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
 
         // Refresh kubectl's discovery cache, which `kubectl explain` uses.
@@ -69,8 +64,8 @@ public abstract class CrdFixture : IAsyncLifetime
     private static string Volumes(string space) => $"/apis/colo.dev/v1alpha1/namespaces/{space}/replicatedvolumes";
 }
 
-/// <summary>The kube-apiserver that the other integration tests use. It is 1.20, unless KUBEBUILDER_ASSETS names another.</summary>
-public sealed class OldestKubernetes : CrdFixture
+/// <summary>The kube-apiserver that the other integration tests use. eng/kube.sh decides its version.</summary>
+public sealed class PinnedKubernetes : CrdFixture
 {
     public KubeApiServerFixture Kube { get; } = new();
 

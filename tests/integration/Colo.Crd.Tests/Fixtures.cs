@@ -1,2 +1,2 @@
-[assembly: AssemblyFixture(typeof(Colo.Crd.Tests.OldestKubernetes))]
+[assembly: AssemblyFixture(typeof(Colo.Crd.Tests.PinnedKubernetes))]
 [assembly: AssemblyFixture(typeof(Colo.Crd.Tests.CurrentKubernetes))]

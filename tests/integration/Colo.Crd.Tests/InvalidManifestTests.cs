@@ -84,24 +84,14 @@ public abstract class InvalidManifestTests(CrdFixture crd)
             .ShouldContain(c => c.StartsWith("spec: Required value", StringComparison.Ordinal));
     }
 
-    /// <summary>A server without CEL accepts these manifests. The operator then finds the broken rule in C#.</summary>
     [Theory]
     [MemberData(nameof(OnlyRules))]
     public async Task CEL_and_VolumeRules_both_reject_it(string spec, string path)
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume(spec), dryRun: true);
-        if (crd.KnowsRules)
-        {
-            answer.IsSuccess.ShouldBeFalse();
-            answer.Causes
-                .ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
-            answer.Causes.ShouldContain(c => c.StartsWith($"spec.{path}: ", StringComparison.Ordinal));
-        }
-        else
-        {
-            answer.IsSuccess.ShouldBeTrue(answer.Body.ToJsonString());
-            Broken(answer.Body).ShouldContain(r => r.Path == path);
-        }
+        answer.IsSuccess.ShouldBeFalse();
+        answer.Causes.ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
+        answer.Causes.ShouldContain(c => c.StartsWith($"spec.{path}: ", StringComparison.Ordinal));
     }
 
     /// <summary>BoundsTests covers the rules that come from attributes.</summary>
@@ -135,12 +125,6 @@ public abstract class InvalidManifestTests(CrdFixture crd)
         { "{'size': '1Gi', 'source': {'url': 'http://a/b'}}", "source" },
         { "{'size': '1Gi', 'source': {'pvc': 'old'}}", "source" },
     };
-
-    private static IEnumerable<VolumeRule> Broken(JsonNode volume)
-    {
-        ReplicatedVolumeSpec spec = volume.Deserialize<ReplicatedVolume>(VolumeDocument.JsonOptions)!.Spec;
-        return VolumeRules.All.Where(r => !r.Holds(spec));
-    }
 
     private static ReplicatedVolumeSpec Spec(string json) =>
         JsonNode.Parse(json.Replace('\'', '"')).Deserialize<ReplicatedVolumeSpec>(VolumeDocument.JsonOptions)!;

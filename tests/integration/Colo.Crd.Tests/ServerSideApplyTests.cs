@@ -28,7 +28,7 @@ public abstract class ServerSideApplyTests(CrdFixture crd)
             .ShouldBe("Manual");
     }
 
-    /// <summary>Current servers merge lists by these keys. Kubernetes 1.20 stores the keys but treats the list as atomic.</summary>
+    /// <summary>Server-side apply merges lists by these keys.</summary>
     [Theory]
     [InlineData("replicas", "node")]
     [InlineData("conditions", "type")]

@@ -183,7 +183,7 @@ public abstract class StatusTests(CrdFixture crd)
         KubeAnswer answer = await crd.PatchAsync(space, "disk", $"{{\"status\": {status.Replace('\'', '"')}}}", "/status");
         answer.IsSuccess.ShouldBeFalse();
 
-        // Current servers also name the index in the list.
+        // The server also names the index in the list.
         answer.Causes.ShouldContain(
             c => c.Replace("[0]", "", StringComparison.Ordinal).StartsWith(says, StringComparison.Ordinal), answer.Body.ToJsonString());
     }

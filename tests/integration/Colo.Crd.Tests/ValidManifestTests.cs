@@ -94,7 +94,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
         JsonObject volume = Given.Volume(spec);
         VolumeRule[] broken = [.. VolumeRules.All.Where(r => !r.Holds(Read(volume).Spec))];
         KubeAnswer answer = await crd.CreateAsync("default", volume, dryRun: true);
-        answer.IsSuccess.ShouldBe(!crd.KnowsRules || (broken.Length == 0 && onlyTheServerRefuses is null), answer.Body.ToJsonString());
+        answer.IsSuccess.ShouldBe(broken.Length == 0 && onlyTheServerRefuses is null, answer.Body.ToJsonString());
         if (answer.IsSuccess)
         {
             // The serialized form must be readable again.

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
 using Colo.Testing.Kube;
-using Colo.Testing.Local;
 using k8s;
 
 namespace Colo.KubectlTests;
@@ -23,15 +22,7 @@ public sealed class ColoCluster : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await fixture.InitializeAsync();
-        await InstallCrdAsync(Server);
-    }
-
-    /// <summary>Installs the CRD without CEL rules, which this API server does not support.</summary>
-    internal static async Task InstallCrdAsync(KubeApiServer server)
-    {
-        await server.Admin.OutputAsync(
-            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
-        await server.Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev");
+        await Server.InstallCrdAsync();
     }
 
     /// <summary>Volumes as an administrator reads and writes them; a kubectl process for each step would make the tests slow.</summary>

@@ -28,7 +28,7 @@ public sealed class OwnServerTests
     public async Task A_server_that_restarts_while_a_request_waits_is_waited_out_and_one_that_is_silent_is_named()
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
-        await ColoCluster.InstallCrdAsync(server);
+        await server.InstallCrdAsync();
         await ColoCluster.CreateVolumeAsync(server, "default", "db");
         Coloctl coloctl = new(server.AdminKubeconfig, "default");
 
@@ -51,7 +51,7 @@ public sealed class OwnServerTests
     public async Task Whether_an_operator_runs_is_detected_by_its_Lease_when_a_request_is_not_answered()
     {
         await using KubeApiServer server = await KubeApiServer.StartAsync();
-        await ColoCluster.InstallCrdAsync(server);
+        await server.InstallCrdAsync();
         await ColoCluster.CreateVolumeAsync(server, "default", "db");
         Coloctl coloctl = new(server.AdminKubeconfig, "default");
         await server.Admin.OutputAsync("create", "namespace", "colo-system");
@@ -91,6 +91,5 @@ public sealed class OwnServerTests
         metadata: {name: colo-operator, namespace: colo-system}
         spec: {holderIdentity: operator-1, leaseDurationSeconds: {{leaseSeconds}},
           renewTime: "2024-05-01T12:{{second / 60:00}}:{{second % 60:00}}.000000Z"}
-        """,
-        "--validate=false");
+        """);
 }

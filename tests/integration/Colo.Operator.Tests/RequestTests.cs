@@ -76,22 +76,6 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.PhaseAsync("v", "Protected");
     }
 
-    [Fact]
-    public async Task An_invalid_spec_is_reported_and_nothing_is_done_until_it_is_corrected()
-    {
-        StartOperator();
-        await Cluster.CreateVolumeAsync("v", "size: 16Mi, checkpoint: {interval: 50ms}");
-        await Cluster.EventAsync("v", "InvalidSpec");
-        (await Cluster.ConditionAsync("v", "SpecApplied")).ShouldBe("False");
-        (await Cluster.ConditionAsync("v", "SpecApplied", "message"))!.ShouldContain("checkpoint.interval");
-        (await Cluster.StatusAsync("v", "term")).ShouldBeNull();
-        (await Cluster.VolumeAsync("v"))["metadata"]!["finalizers"].ShouldBeNull();
-
-        await PatchAsync("""{"spec":{"checkpoint":{"interval":"30s"}}}""");
-        await Cluster.PhaseAsync("v", "Protected");
-        (await Cluster.ConditionAsync("v", "SpecApplied")).ShouldBe("True");
-    }
-
     private Task PatchAsync(string patch) =>
         Cluster.Admin.OutputAsync("patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--type=merge", "-p", patch);
 

@@ -4,7 +4,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Kube;
-using Colo.Testing.Local;
 using k8s;
 using k8s.Models;
 
@@ -32,12 +31,9 @@ internal sealed class ScaleRun(ScalePlan plan, Action<string> say)
 
     public async Task<ScaleResult> RunAsync()
     {
-        await using KubeApiServer api = await KubeApiServer.StartAsync(
-            "--runtime-config=api/beta=true", "--enable-priority-and-fairness=true");
-        (await api.Admin.RunAsync("apply", "--validate=false", "-k", Path.Combine(Built.Repository, "crds"))).EnsureSuccess();
-        (await api.Admin.RunAsync("create", "namespace", SimulatedFleet.Namespace)).EnsureSuccess();
-        (await api.Admin.RunAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s"))
-            .EnsureSuccess();
+        await using KubeApiServer api = await KubeApiServer.StartAsync("--enable-priority-and-fairness=true");
+        await api.InstallCrdAsync();
+        await api.CreateAsync("/api/v1/namespaces", SimulatedFleet.Namespace);
         using Kubernetes client = new(KubernetesClientConfiguration.BuildConfigFromConfigFile(api.AdminKubeconfig));
         await using SimulatedFleet fleet = new(client, plan.Nodes);
         await fleet.StartAsync();

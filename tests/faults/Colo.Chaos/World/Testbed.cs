@@ -193,9 +193,7 @@ internal sealed class Testbed : IAsyncDisposable
     private async Task<(string Operator, string Agent)> InstallAsync()
     {
         Kubectl admin = api!.Admin;
-        await admin.OutputAsync(
-            "apply", "--validate=false", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"));
-        await admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
+        await api.InstallCrdAsync();
         await admin.OutputAsync("create", "namespace", Namespace);
         ToolResult chart = await Tool.RunAsync(
             await KubePrograms.PathOfAsync("helm"),

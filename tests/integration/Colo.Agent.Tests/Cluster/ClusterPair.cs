@@ -52,7 +52,7 @@ public sealed class ClusterPair : IAsyncDisposable
     public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
     {
         await server.InstallCrdAsync();
-        await server.Admin.ApplyAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal), "--validate=false");
+        await server.Admin.ApplyAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal));
         ClusterPair pair = new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
         Task<AgentUnderTest> a = pair.StartAgentAsync("a");
         Task<AgentUnderTest> b = pair.StartAgentAsync("b");

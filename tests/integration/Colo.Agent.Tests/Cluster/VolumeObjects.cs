@@ -18,7 +18,7 @@ internal static class VolumeObjects
             metadata: {name: {{name}}, namespace: {{@namespace}}}
             spec: {size: 16Mi}
             """;
-        (await kubectl.RunWithInputAsync(manifest, "create", "--validate=false", "-f", "-")).EnsureSuccess();
+        (await kubectl.RunWithInputAsync(manifest, "create", "-f", "-")).EnsureSuccess();
         return (string)(await GetAsync(kubectl, @namespace, name))["metadata"]!["uid"]!;
     }
 

@@ -8,23 +8,19 @@ namespace Colo.Chart.Tests.Cluster;
 /// <summary>A real kube-apiserver accepts the rendered manifests. Server-side apply is used because it rejects unknown fields.</summary>
 public sealed class AcceptedTests(InstalledChart cluster)
 {
-    private const string Version = "1.20.2";
-
-    /// <summary>Colo.Crd.Tests tries the admission policies and the CRD on a current API server.</summary>
-    private static readonly string[] ForOldServer = [.. ColoChart.WithoutPolicies, "--set", "crds.install=false"];
+    private const string Version = ColoChart.Newest;
 
     [Fact]
     public async Task The_defaults_are_accepted() =>
-        await DryRunAsync((await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess());
+        await DryRunAsync((await ColoChart.TryTemplateAsync(Version)).EnsureSuccess());
 
     [Fact]
     public async Task Everything_that_can_be_switched_on_is_accepted() =>
-        await DryRunAsync((await ColoChart.TryTemplateAsync(Version, [.. ForOldServer, .. ColoChart.Everything])).EnsureSuccess());
+        await DryRunAsync((await ColoChart.TryTemplateAsync(Version, ColoChart.Everything)).EnsureSuccess());
 
     [Fact]
     public async Task Unusual_values_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(
         Version,
-        "--set", "admissionPolicy.enabled=false", "--set", "crds.install=false",
         "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none", "--set", "agent.memoryBuffer.type=emptyDir",
         "--set", "operator.replicas=1",
         "--set", "podDisruptionBudget.maxUnavailable=50%", "--set", "imagePullSecrets[0].name=pull", "--set", "priorityClassName=high",
@@ -34,9 +30,8 @@ public sealed class AcceptedTests(InstalledChart cluster)
     [Fact]
     public async Task Config_for_kubectl_is_accepted()
     {
-        // Kubernetes 1.20 has PodDisruptionBudgets only as v1beta1.
-        string manifests = (await Kustomize.BuildAsync("base")).EnsureSuccess();
-        await DryRunAsync(manifests.Replace("apiVersion: policy/v1\n", "apiVersion: policy/v1beta1\n", StringComparison.Ordinal));
+        await DryRunAsync((await Kustomize.BuildAsync("base")).EnsureSuccess());
+        await DryRunAsync((await Kustomize.BuildAsync("admission")).EnsureSuccess());
         await DryRunAsync((await Kustomize.BuildAsync("certmanager")).EnsureSuccess());
         await DryRunAsync((await Kustomize.BuildAsync("monitoring")).EnsureSuccess());
     }
@@ -69,9 +64,9 @@ public sealed class AcceptedTests(InstalledChart cluster)
     [Fact]
     public async Task An_object_with_a_field_that_does_not_exist_would_be_noticed()
     {
-        string wrong = (await ColoChart.TryTemplateAsync(Version, ForOldServer)).EnsureSuccess()
+        string wrong = (await ColoChart.TryTemplateAsync(Version)).EnsureSuccess()
             .Replace("  replicas: 2", "  replicas: 2\n  replica: 2", StringComparison.Ordinal);
-        (await TryDryRunAsync(wrong)).Error.ShouldContain("unknown field \"replica\"");
+        (await TryDryRunAsync(wrong)).Error.ShouldContain(".spec.replica: field not declared in schema");
     }
 
     private async Task DryRunAsync(string manifests) => (await TryDryRunAsync(manifests)).EnsureSuccess();

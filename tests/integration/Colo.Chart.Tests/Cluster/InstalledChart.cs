@@ -4,12 +4,9 @@ using Colo.Testing.Kube;
 
 namespace Colo.Chart.Tests.Cluster;
 
-/// <summary>An API server (1.20.2) with the chart installed, without admission policies. No pods run.</summary>
+/// <summary>An API server with the chart installed, including its admission policies. No pods run.</summary>
 public sealed class InstalledChart : IAsyncLifetime
 {
-    /// <summary>Kubernetes 1.20 does not know the CEL rules of the CRD. Without validation, it drops them.</summary>
-    private static readonly string[] WithoutValidation = ["--disable-openapi-validation", "--server-side=false"];
-
     private KubeApiServer? server;
 
     public KubeApiServer Server => server ?? throw new InvalidOperationException("the runner has not initialized this fixture");
@@ -25,7 +22,7 @@ public sealed class InstalledChart : IAsyncLifetime
 
     /// <param name="verb">install or upgrade.</param>
     public Task<ToolResult> InstallAsync(string verb, params IReadOnlyList<string> arguments) =>
-        HelmAsync([verb, ColoChart.Release, ColoChart.Folder, .. ColoChart.WithoutPolicies, .. WithoutValidation, .. arguments]);
+        HelmAsync([verb, ColoChart.Release, ColoChart.Folder, .. arguments]);
 
     /// <summary>helm as admin in the chart's namespace.</summary>
     public Task<ToolResult> HelmAsync(params IReadOnlyList<string> arguments) =>

@@ -13,9 +13,6 @@ internal static class ColoChart
     /// <summary>Helm's default Kubernetes version.</summary>
     public const string Newest = "1.35";
 
-    /// <summary>Kubernetes 1.20 has no admission policies.</summary>
-    public static IReadOnlyList<string> WithoutPolicies { get; } = ["--set", "admissionPolicy.enabled=false"];
-
     public static string Folder { get; } = Path.Combine(Built.Repository, "charts", "colo-operator");
 
     public static string RulesFile { get; } = Path.Combine(Folder, "files", "rules", "colo-alerts.yaml");

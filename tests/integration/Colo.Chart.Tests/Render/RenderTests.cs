@@ -5,8 +5,6 @@ namespace Colo.Chart.Tests.Render;
 
 public sealed class RenderTests
 {
-    public static TheoryData<int> AllMinorVersions => [20, .. Enumerable.Range(30, 6)];
-
     [Fact]
     public async Task Helm_lint_finds_nothing()
     {
@@ -16,53 +14,16 @@ public sealed class RenderTests
         everything.EnsureSuccess().ShouldNotContain("[WARNING]");
     }
 
-    [Theory, MemberData(nameof(AllMinorVersions))]
-    public async Task Each_version_of_Kubernetes_gets_the_API_versions_that_it_knows(int minor)
-    {
-        IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync($"1.{minor}", minor >= 30 ? [] : ColoChart.WithoutPolicies);
-
-        manifests.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe(minor >= 21 ? "policy/v1" : "policy/v1beta1");
-        string[] policies =
-            [.. manifests.Where(m => m.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal)).Select(m => m.ApiVersion)];
-        policies.ShouldBe(Enumerable.Repeat("admissionregistration.k8s.io/v1", minor >= 30 ? 8 : 0));
-    }
-
-    [Fact]
-    public async Task A_vendors_version_suffix_does_not_confuse_it()
-    {
-        (await ColoChart.TemplateAsync("v1.31.14-gke.2700")).Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1");
-        (await ColoChart.TemplateAsync("v1.30.1+k3s1")).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
-    }
-
-    [Fact]
-    public async Task More_API_versions_of_a_cluster_change_nothing_that_its_version_decides()
-    {
-        IReadOnlyList<Manifest> old = await ColoChart.TemplateAsync(
-            "1.20", [.. ColoChart.WithoutPolicies, "--api-versions", "monitoring.coreos.com/v1", "--api-versions", "policy/v1"]);
-        old.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1beta1");
-        IReadOnlyList<Manifest> recent = await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy",
-            "--api-versions", "policy/v1beta1");
-        recent.Single(m => m.Kind == "PodDisruptionBudget").ApiVersion.ShouldBe("policy/v1");
-        recent.Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
-    }
-
     [Theory]
-    [InlineData("1.19")]
-    [InlineData("1.21")]
-    [InlineData("1.29")]
-    public async Task An_unsupported_cluster_is_refused(string version) =>
-        (await ColoChart.TryTemplateAsync(version)).Error.ShouldContain("incompatible with Kubernetes v" + version);
+    [InlineData("1.30")]
+    [InlineData("v1.30.1+k3s1")]
+    [InlineData("v1.31.14-gke.2700")]
+    public async Task Every_supported_cluster_gets_the_admission_policies(string version) =>
+        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
 
     [Fact]
-    public async Task A_cluster_without_admission_policies_needs_a_decision_that_says_what_it_costs()
-    {
-        string refused = (await ColoChart.TryTemplateAsync("1.20")).Error;
-        refused.ShouldContain(
-            "With --set admissionPolicy.enabled=false you accept that the token of one node's agent can make any node the primary of any "
-            + "volume");
-        (await ColoChart.TemplateAsync("1.20", ColoChart.WithoutPolicies)).ShouldNotBeEmpty();
-    }
+    public async Task An_unsupported_cluster_is_refused() =>
+        (await ColoChart.TryTemplateAsync("1.29")).Error.ShouldContain("incompatible with Kubernetes v1.29");
 
     [Fact]
     public async Task Every_object_has_the_standard_labels()

@@ -4,9 +4,9 @@ using Colo.Testing.Kube;
 namespace Colo.Crd.Tests.Kit;
 
 /// <summary>Tests the API server fixture that all Kubernetes tests use.</summary>
-public sealed class KubeApiServerTests(OldestKubernetes oldest)
+public sealed class KubeApiServerTests(PinnedKubernetes pinned)
 {
-    private readonly KubeApiServerFixture kube = oldest.Kube;
+    private readonly KubeApiServerFixture kube = pinned.Kube;
 
     [Fact]
     public async Task The_server_is_a_real_one_and_kubectl_speaks_to_it() =>

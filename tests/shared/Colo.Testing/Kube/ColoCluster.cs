@@ -80,8 +80,7 @@ public sealed class ColoCluster : IAsyncDisposable
         kind: ReplicatedVolume
         metadata: {name: {{name}}, namespace: {{Namespace}}}
         spec: { {{spec}} }
-        """,
-        "--validate=false");
+        """);
 
     /// <summary>Avoids kubectl, which costs too much CPU time for polling.</summary>
     public Task<JsonNode> VolumeAsync(string name) => GetAsync(PathOf(name));
@@ -166,7 +165,7 @@ public sealed class ColoCluster : IAsyncDisposable
                 "--show-only", "templates/serviceaccounts.yaml", "--show-only", "templates/rbac-operator.yaml",
                 "--show-only", "templates/rbac-agent.yaml",
             ]);
-        await Admin.ApplyAsync(chart.EnsureSuccess(), "--validate=false");
+        await Admin.ApplyAsync(chart.EnsureSuccess());
         OperatorKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-operator");
         agentKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-agent");
     }

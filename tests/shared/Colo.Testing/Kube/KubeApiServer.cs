@@ -12,8 +12,7 @@ namespace Colo.Testing.Kube;
 /// can restart with the same data and port. Disposing it removes everything.
 /// </summary>
 /// <remarks>
-/// <see cref="StartForCustomResourcesAsync"/> starts a much newer Kubernetes that serves custom resources only: rules in CEL and admission
-/// policies need it.
+/// <see cref="StartForCustomResourcesAsync"/> starts a newer Kubernetes that serves custom resources only.
 /// </remarks>
 public sealed class KubeApiServer : IAsyncDisposable
 {
@@ -63,8 +62,7 @@ public sealed class KubeApiServer : IAsyncDisposable
 
     /// <summary>
     /// The API server of eng/crdserver. It has no other resources than custom ones. Every namespace exists, and every user may do
-    /// everything
-    /// that the policies admit.
+    /// everything that the policies admit.
     /// </summary>
     /// <param name="policiesDirectory">Manifests (*.yaml) of ValidatingAdmissionPolicies and their bindings.</param>
     public static Task<KubeApiServer> StartForCustomResourcesAsync(string policiesDirectory) =>
@@ -207,7 +205,7 @@ public sealed class KubeApiServer : IAsyncDisposable
     private async Task ApplyCrdAsync()
     {
         string manifest = Path.Combine(Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml");
-        await Admin.OutputAsync("apply", "--validate=false", "-f", manifest);
+        await Admin.OutputAsync("apply", "-f", manifest);
         await Admin.OutputAsync("wait", "--for=condition=Established", "crd/replicatedvolumes.colo.dev", "--timeout=60s");
     }
 
@@ -275,8 +273,7 @@ public sealed class KubeApiServer : IAsyncDisposable
         "--authorization-mode=Node,RBAC",
         // This plugin would reject every pod, because no controller creates the `default` service accounts.
         "--disable-admission-plugins=ServiceAccount",
-        // This saves a third of the CPU time of a start. The chart needs policy/v1beta1 on this version.
-        "--runtime-config=api/beta=false,policy/v1beta1=true", "--enable-priority-and-fairness=false",
+        "--enable-priority-and-fairness=false",
         "--allow-privileged=true",
         "--service-cluster-ip-range=10.96.0.0/16",
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local",

@@ -3,8 +3,8 @@ using Colo.Testing.Local;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// The Kubernetes programs that eng/kube.sh finds or builds. The first call on a new machine may compile Kubernetes, so `make test` runs
-/// the script in advance.
+/// The Kubernetes programs of eng/kube.sh and eng/crdserver. The first call on a new machine installs or compiles them, so `make test` runs
+/// the scripts in advance.
 /// </summary>
 public static class KubePrograms
 {
