@@ -66,7 +66,7 @@ internal static class BenchCommand
 
             if (experiments.Contains("first-touch"))
             {
-                firstTouch.AddRange(await FirstTouch.RunAsync(StackRecipes.Replicated, medium, plan, progress));
+                firstTouch.AddRange(await FirstTouch.RunAsync(StackRecipes.FirstTouch, medium, plan, progress));
             }
 
             if (experiments.Contains("pause") && !sampled)

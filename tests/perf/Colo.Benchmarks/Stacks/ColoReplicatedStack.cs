@@ -14,9 +14,11 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
     private readonly AgentConnection primary;
     private readonly AgentConnection secondary;
     private readonly VolumeRef volume;
+    private readonly bool hasCheckpoints;
 
-    private ColoReplicatedStack(ColoLocal local, AgentConnection primary, AgentConnection secondary, VolumeRef volume)
+    private ColoReplicatedStack(ColoLocal local, AgentConnection primary, AgentConnection secondary, VolumeRef volume, bool hasCheckpoints)
     {
+        this.hasCheckpoints = hasCheckpoints;
         this.local = local;
         this.primary = primary;
         this.secondary = secondary;
@@ -25,7 +27,7 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
         ServerPids = [local.AgentPid(local.Primary), local.AgentPid(local.Secondary)];
     }
 
-    public string Name => StackRecipes.Ours;
+    public string Name => hasCheckpoints ? StackRecipes.Ours : StackRecipes.OursWithoutCheckpoints;
 
     public NbdTarget Target { get; }
 
@@ -33,14 +35,14 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
 
     public bool NeedsStoppedGuest => false;
 
-    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place)
+    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place, bool hasCheckpoints = true)
     {
         // No periodic checkpoints. The buffer is in memory, like QEMU's.
         ColoLocal local = await ColoLocal.UpAsync(place.Directory, place.LengthBytes, string.Create(
             CultureInfo.InvariantCulture,
             $$"""
               buffer: {medium: Memory, sizeLimit: {{Math.Max(place.LengthBytes * 3 >> 20, 64)}}Mi}
-              checkpoint: {interval: 0}
+              checkpoint: {{(hasCheckpoints ? "{interval: 0}" : "{}")}}
               failover: {policy: Manual, recoveryPoint: LatestWrite}
             """));
         AgentConnection primary = new("unix:" + Path.Combine(local.RunDirectory, local.Primary, "grpc.sock"));
@@ -49,10 +51,12 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
             local,
             primary,
             new AgentConnection("unix:" + Path.Combine(local.RunDirectory, local.Secondary, "grpc.sock")),
-            new VolumeRef { Uid = status.Uid, Term = status.Term });
+            new VolumeRef { Uid = status.Uid, Term = status.Term },
+            hasCheckpoints);
     }
 
-    public async Task CheckpointAsync() => await primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume });
+    public Task CheckpointAsync() =>
+        hasCheckpoints ? primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume }).ResponseAsync : Task.CompletedTask;
 
     public long BufferBytes() => secondary.Client.Status(new StatusRequest { Uid = volume.Uid }).Volumes.Single().BufferedBytes;
 

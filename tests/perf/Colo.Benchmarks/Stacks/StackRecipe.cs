@@ -14,10 +14,19 @@ internal static class StackRecipes
     /// <summary>The numerator of all ratios.</summary>
     public const string Ours = "colo";
 
+    public const string OursWithoutCheckpoints = "colo-ha";
+
     public static IReadOnlyList<StackRecipe<IReplicatedStack>> Replicated { get; } =
     [
         new(Ours, async place => await ColoReplicatedStack.LaunchAsync(place)),
         new("qemu", async place => await QemuReplicatedStack.LaunchAsync(place)),
+    ];
+
+    /// <summary>Only first writes show what a volume of mode HighAvailability saves by taking no checkpoints.</summary>
+    public static IReadOnlyList<StackRecipe<IReplicatedStack>> FirstTouch { get; } =
+    [
+        .. Replicated,
+        new(OursWithoutCheckpoints, async place => await ColoReplicatedStack.LaunchAsync(place, hasCheckpoints: false)),
     ];
 
     public static IReadOnlyList<StackRecipe<IStack>> Unreplicated { get; } =
