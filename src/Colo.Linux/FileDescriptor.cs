@@ -13,6 +13,11 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     /// <summary>Block-aligned, and below the limit of Linux for one call.</summary>
     private const int MaxTransferBytes = 1 << 30;
 
+    /// <summary>Smaller pieces slow down large writes. Larger ones slow down the small writes that follow.</summary>
+    private const int SmallFolioBytes = 64 << 10;
+
+    private int maxWriteBytes = MaxTransferBytes;
+
     public FileDescriptor(int fd)
         : base(-1, ownsHandle: true) => SetHandle(fd);
 
@@ -37,6 +42,16 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     }
 
     public void Exit() => DangerousRelease();
+
+    /// <summary>
+    /// Large writes and read-ahead put large folios into the page cache. On recent kernels, each 4 KiB write on ext4 then walks a whole
+    /// folio, which takes several times longer. So this splits writes and turns read-ahead off. A guest has a read-ahead of its own.
+    /// </summary>
+    public void AvoidLargeFolios()
+    {
+        maxWriteBytes = SmallFolioBytes;
+        _ = Libc.PosixFadvise(Number, 0, 0, Constants.POSIX_FADV_RANDOM);
+    }
 
     /// <summary>Never waits for a disk. Returns the number of bytes that were in the page cache, or a negative errno.</summary>
     public int ReadCached(long offsetBytes, Span<byte> destination)
@@ -82,7 +97,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
             int done = 0;
             while (done < source.Length)
             {
-                nint written = Libc.Pwrite(Number, start + done, Math.Min(source.Length - done, MaxTransferBytes), offsetBytes + done);
+                nint written = Libc.Pwrite(Number, start + done, Math.Min(source.Length - done, maxWriteBytes), offsetBytes + done);
                 if (written < 0 && Failed(out BlockStatus status))
                 {
                     return status;

@@ -70,6 +70,11 @@ internal static class RawFileOpener
 
             afterLock(descriptor);
             options.SlowFlush?.Recover(descriptor);
+            if (!options.DirectIo && descriptor.FileSystemMagic() == Constants.EXT4_SUPER_MAGIC)
+            {
+                descriptor.AvoidLargeFolios();
+            }
+
             return new RawFile(descriptor, Probe(descriptor, fullPath, options), options.MaxWorkers, options.SlowFlush);
         }
         catch

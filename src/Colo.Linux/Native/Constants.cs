@@ -9,6 +9,7 @@ internal static class Constants
     public const int O_CREAT = 0x40;
     public const int O_EXCL = 0x80;
     public const int O_NONBLOCK = 0x800;
+    public const int POSIX_FADV_RANDOM = 1;
     public const int POSIX_FADV_DONTNEED = 4;
     public const int O_CLOEXEC = 0x80000;
 
@@ -80,6 +81,7 @@ internal static class Constants
     public const int MSG_NOSIGNAL = 0x4000;
     public const int MSG_CMSG_CLOEXEC = 0x40000000;
 
+    public const long EXT4_SUPER_MAGIC = 0xef53;
     public const long TMPFS_MAGIC = 0x01021994;
     public const long RAMFS_MAGIC = 0x858458f6;
 

@@ -312,6 +312,26 @@ public sealed class RawFileTests
         new FileInfo(file.Path).Length.ShouldBe(4096);
     }
 
+    [Fact]
+    public async Task A_large_write_reaches_ext4_in_pieces_that_keep_the_folios_small()
+    {
+        using TempDirectory directory = new();
+        string type = (await Tool.RunAsync("stat", "-f", "-c", "%t", directory.Path)).EnsureSuccess();
+        Assert.SkipUnless(type.Trim() == "ef53", "the temporary directory is not on ext4");
+        await using RawFile file = Create(directory, "cached");
+
+        long before = WriteCallsOfThisThread();
+        ValueTask<BlockStatus> write = file.WriteAsync(0, new byte[1 << 20]);
+        long calls = WriteCallsOfThisThread() - before;
+
+        (await write).ShouldBe(BlockStatus.Ok);
+        calls.ShouldBeGreaterThanOrEqualTo(16);
+    }
+
+    private static long WriteCallsOfThisThread() => long.Parse(
+        System.IO.File.ReadLines("/proc/thread-self/io").Single(line => line.StartsWith("syscw:", StringComparison.Ordinal))[6..],
+        System.Globalization.CultureInfo.InvariantCulture);
+
     private static RawFile Create(TempDirectory directory, string kind) =>
         RawFile.Create(directory.File("disk"), Length, options: new RawFileOptions { DirectIo = kind == "direct" });
 }
