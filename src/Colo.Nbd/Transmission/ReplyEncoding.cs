@@ -44,6 +44,15 @@ internal static class ReplyEncoding
         BinaryPrimitives.WriteUInt64BigEndian(at[header..], request.Offset);
     }
 
+    /// <summary>Answers a whole read as zeroes. Simple replies cannot do that.</summary>
+    public static int WriteHole(Span<byte> at, ReplyFormat format, in RequestHeader request)
+    {
+        int header = WriteChunkHeader(at, format, request, NbdReplyType.OffsetHole, OffsetBytes + sizeof(uint));
+        BinaryPrimitives.WriteUInt64BigEndian(at[header..], request.Offset);
+        BinaryPrimitives.WriteUInt32BigEndian(at[(header + OffsetBytes)..], (uint)request.Length);
+        return header + OffsetBytes + sizeof(uint);
+    }
+
     public static int WriteAck(
         Span<byte> at, ReplyFormat format, in RequestHeader request, BlockStatus status, ReadOnlySpan<byte> reason = default)
     {

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
+using Colo.Nbd.Handshake;
 using Colo.Nbd.Server;
 using Colo.Nbd.Wire;
 
@@ -13,6 +14,9 @@ internal sealed partial class TransmissionSession
     private const int FlushThresholdBytes = 192 << 10;
 
     private const int CachePieceBytes = 256 << 10;
+
+    /// <summary>A shorter read of zeroes is sent as data, which costs the client less than a hole and keeps the replies adjacent.</summary>
+    private const int MinHoleBytes = 64 << 10;
 
     private List<BlockExtent> extents = [];
 
@@ -186,14 +190,19 @@ internal sealed partial class TransmissionSession
     private void ReplyToRead(in RequestHeader request, ReplyReservation reservation, BlockStatus status)
     {
         Span<byte> room = reservation.Memory.Span;
-        if (status == BlockStatus.Ok)
+        if (status != BlockStatus.Ok)
         {
-            ReplyEncoding.WriteReadHeader(room, negotiated.Format, request, (int)request.Length);
-            replies.Commit(reservation, reservation.Length);
+            replies.Commit(reservation, ReplyEncoding.WriteAck(room, negotiated.Format, request, status));
+        }
+        else if (request.Length >= MinHoleBytes && negotiated.Format != ReplyFormat.Simple
+            && !room[readHeaderBytes..].ContainsAnyExcept((byte)0))
+        {
+            replies.Commit(reservation, ReplyEncoding.WriteHole(room, negotiated.Format, request));
         }
         else
         {
-            replies.Commit(reservation, ReplyEncoding.WriteAck(room, negotiated.Format, request, status));
+            ReplyEncoding.WriteReadHeader(room, negotiated.Format, request, (int)request.Length);
+            replies.Commit(reservation, reservation.Length);
         }
     }
 

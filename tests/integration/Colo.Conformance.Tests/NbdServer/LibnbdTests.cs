@@ -94,6 +94,10 @@ public sealed class LibnbdTests
 
             h.zero(1048576, 1048576, nbd.CMD_FLAG_FAST_ZERO)
             assert h.pread(1048576, 1048576) == bytearray(1048576)
+            for extra, expected in [(0, nbd.READ_HOLE), (4096, nbd.READ_DATA)]:
+                kinds = []
+                h.pread_structured(1048576 + extra, 1048576, lambda data, at, kind, error: kinds.append(kind))
+                assert kinds == [expected], kinds
             h.zero(65536, 8388608, nbd.CMD_FLAG_NO_HOLE)
             h.trim(65536, 65536, nbd.CMD_FLAG_FUA)
             h.cache(1048576, 0)
