@@ -10,7 +10,7 @@ namespace Colo.Benchmarks;
 /// <summary>Runs the experiments and writes the report.</summary>
 internal static class BenchCommand
 {
-    private static readonly string[] Experiments = ["replicated", "unreplicated", "first-touch", "pause"];
+    private static readonly string[] Experiments = ["replicated", "unreplicated", "resynced", "first-touch", "pause"];
 
     public static void AddTo(RootCommand root)
     {
@@ -62,6 +62,13 @@ internal static class BenchCommand
             {
                 steady.AddRange(
                     await SteadyState.RunAsync("unreplicated", StackRecipes.Unreplicated, medium, jobs, rounds, plan, progress));
+            }
+
+            if (experiments.Contains("resynced") && medium == Medium.Disk)
+            {
+                FioJob[] smallWrites = [.. FioJob.All.Where(job => job.ReadWrite == "randwrite")];
+                steady.AddRange(
+                    await SteadyState.RunAsync("resynced", StackRecipes.Resynced, medium, smallWrites, plan.Rounds, plan, progress));
             }
 
             if (experiments.Contains("first-touch"))

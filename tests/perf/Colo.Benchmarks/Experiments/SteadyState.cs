@@ -23,7 +23,7 @@ internal static class SteadyState
                 TStack stack = await recipe.LaunchAsync(workspace.PlaceFor(recipe.Name, plan.DiskBytes));
                 stacks.Add(stack);
                 progress($"{group} on {medium.Name}: filling {recipe.Name}");
-                await Fio.RunAsync(stack, FioJob.Fill, new FioExtent(null, plan.DiskBytes));
+                await recipe.FillAsync(stack, plan.DiskBytes);
             }
 
             Dictionary<(string Stack, string Job), List<LoadResult>> runs = [];

@@ -14,11 +14,9 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
     private readonly AgentConnection primary;
     private readonly AgentConnection secondary;
     private readonly VolumeRef volume;
-    private readonly bool hasCheckpoints;
 
-    private ColoReplicatedStack(ColoLocal local, AgentConnection primary, AgentConnection secondary, VolumeRef volume, bool hasCheckpoints)
+    private ColoReplicatedStack(ColoLocal local, AgentConnection primary, AgentConnection secondary, VolumeRef volume)
     {
-        this.hasCheckpoints = hasCheckpoints;
         this.local = local;
         this.primary = primary;
         this.secondary = secondary;
@@ -27,7 +25,9 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
         ServerPids = [local.AgentPid(local.Primary), local.AgentPid(local.Secondary)];
     }
 
-    public string Name => hasCheckpoints ? StackRecipes.Ours : StackRecipes.OursWithoutCheckpoints;
+    public required string Name { get; init; }
+
+    public required bool HasCheckpoints { get; init; }
 
     public NbdTarget Target { get; }
 
@@ -35,7 +35,7 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
 
     public bool NeedsStoppedGuest => false;
 
-    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place, bool hasCheckpoints = true)
+    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place, string name, bool hasCheckpoints)
     {
         // No periodic checkpoints. The buffer is in memory, like QEMU's.
         ColoLocal local = await ColoLocal.UpAsync(place.Directory, place.LengthBytes, string.Create(
@@ -51,12 +51,21 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
             local,
             primary,
             new AgentConnection("unix:" + Path.Combine(local.RunDirectory, local.Secondary, "grpc.sock")),
-            new VolumeRef { Uid = status.Uid, Term = status.Term },
-            hasCheckpoints);
+            new VolumeRef { Uid = status.Uid, Term = status.Term })
+        {
+            Name = name,
+            HasCheckpoints = hasCheckpoints,
+        };
     }
 
     public Task CheckpointAsync() =>
-        hasCheckpoints ? primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume }).ResponseAsync : Task.CompletedTask;
+        HasCheckpoints ? primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume }).ResponseAsync : Task.CompletedTask;
+
+    public async Task ResyncAsync()
+    {
+        await local.CtlAsync("resync", "--node", local.Secondary);
+        await local.WaitAsync("--for", "Protected");
+    }
 
     public long BufferBytes() => secondary.Client.Status(new StatusRequest { Uid = volume.Uid }).Volumes.Single().BufferedBytes;
 
