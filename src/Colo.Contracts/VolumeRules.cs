@@ -30,7 +30,7 @@ public static partial class VolumeRules
     /// <summary>The largest disk that a qcow2 buffer can map with 128 KiB clusters and an L1 table of at most 32 MiB.</summary>
     internal const string MaxSize = "64Ti";
 
-    private const long MaxSizeBytes = 64L << 40;
+    public const long MaxSizeBytes = 64L << 40;
 
     /// <summary>Copy-before-write works in grains of this size. A partial grain at the end would need its own code.</summary>
     private const int GrainBytes = 4096;

@@ -17,8 +17,6 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
     /// <summary>PATH_MAX.</summary>
     private const int MaxPathLength = 4096;
 
-    /// <summary>The largest disk that the qcow2 buffers and the bitmap are designed for.</summary>
-    private const long MaxSizeBytes = 64L << 40;
     private const long MinBufferBytes = 1L << 20;
     private const long DefaultBufferBytes = 2L << 30;
 
@@ -29,9 +27,9 @@ public sealed class PrepareParser(AgentOptions options, ClusterAccess cluster)
         Name(request.Namespace, "namespace");
         Require(request.Role is Role.Primary or Role.Secondary, "role", "PRIMARY or SECONDARY", request.Role);
         Require(
-            request.SizeBytes is >= BlockBytes and <= MaxSizeBytes && request.SizeBytes % BlockBytes == 0,
+            request.SizeBytes is >= BlockBytes and <= VolumeRules.MaxSizeBytes && request.SizeBytes % BlockBytes == 0,
             "size_bytes",
-            $"a multiple of {BlockBytes} from {BlockBytes} to {MaxSizeBytes}",
+            $"a multiple of {BlockBytes} from {BlockBytes} to {VolumeRules.MaxSizeBytes}",
             request.SizeBytes);
         bool kubernetes = request.Arbiter?.Kubernetes ?? false;
         Require(!kubernetes || cluster.IsEnabled, "arbiter.kubernetes", "false: this agent was started without --kubernetes", true);

@@ -18,9 +18,6 @@ internal static class ReportCheck
     /// <summary>Exceeds any real disk size, term or revision.</summary>
     public const long MaxNumber = 1L << 60;
 
-    /// <summary>The largest volume. The sizes of all volumes that an agent can report add up without overflow.</summary>
-    public const long MaxVolumeBytes = 64L << 40;
-
     private static readonly long MaxSeconds = (long)TimeSpan.FromDays(36_500).TotalSeconds;
 
     /// <summary>Returns the status, or a faulted one if it is invalid. The node's other volumes are not affected.</summary>
@@ -97,7 +94,7 @@ internal static class ReportCheck
     /// <summary>Users open the endpoints that a status names. An endpoint that is not named after the volume is dropped.</summary>
     private static void CheckVolume(VolumeStatus volume)
     {
-        if (volume.SizeBytes > MaxVolumeBytes)
+        if (volume.SizeBytes > VolumeRules.MaxSizeBytes)
         {
             throw Impossible(VolumeStatus.Descriptor.Fields[VolumeStatus.SizeBytesFieldNumber], volume.SizeBytes);
         }
