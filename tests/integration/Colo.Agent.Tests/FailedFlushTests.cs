@@ -47,7 +47,7 @@ public class FailedFlushTests
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Resync is { DoneBytes: > 0 }, "b is being filled");
         Func<Task> heal = await pair.DiskOfB!.FailFlushesAsync();
         await Eventually.TrueAsync(
-            async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Faulted, "b has let go of its files, and cannot note it yet");
+            async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Faulted, "b has closed its files and cannot store that yet");
         await heal();
 
         // As the control plane does for a faulted copy.

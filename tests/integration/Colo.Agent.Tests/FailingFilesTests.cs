@@ -69,7 +69,7 @@ public sealed class FailingFilesTests : IDisposable
     private static async Task HealAsync(AgentUnderTest agent)
     {
         (await Tool.RunAsync("/bin/kill", "-TERM", Tracer())).EnsureSuccess();
-        await Eventually.TrueAsync(() => Tracer() == "0", "strace has let go");
+        await Eventually.TrueAsync(() => Tracer() == "0", "strace has detached");
 
         string Tracer() =>
             File.ReadLines($"/proc/{agent.Pid}/status").First(l => l.StartsWith("TracerPid:", StringComparison.Ordinal)).Split('\t')[1]

@@ -214,7 +214,7 @@ public class ResyncTests
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x62, "100M", "64k");
         await pair.A.KillAsync();
         await pair.A.StartAsync();
-        (await RejoinAsync(pair, pair.A, pair.B, uid, 1, pair.PeerB)).Mode.ShouldBe("Full", "nobody believes its map any more");
+        (await RejoinAsync(pair, pair.A, pair.B, uid, 1, pair.PeerB)).Mode.ShouldBe("Full", "its map is no longer valid");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }
 

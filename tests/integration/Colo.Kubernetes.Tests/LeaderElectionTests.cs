@@ -188,7 +188,7 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         knowing.Acts.ShouldBe(0);
 
         forwarder.Cut();
-        await Eventually.TrueAsync(() => knowing.Acts + waiting.Acts > 0, "somebody takes over");
+        await Eventually.TrueAsync(() => knowing.Acts + waiting.Acts > 0, "a standby takes over");
         (await LeaseAsync(ns)).Spec.HolderIdentity.ShouldBe("knowing");
         await Eventually.TrueAsync(() => first.LostReason is not null, "who was given up wrongly gives up too");
     }

@@ -110,7 +110,7 @@ public sealed class ActivityLogTests
             },
             "the extent leaves the log");
         Task detached = bench.Primary.DetachSecondaryAsync(One).AsTask();
-        await Eventually.TrueAsync(() => bench.Primary.ServeState == ServeState.Suspended, "the secondary is let go");
+        await Eventually.TrueAsync(() => bench.Primary.ServeState == ServeState.Suspended, "the secondary is detached");
         slow.SetResult(BlockStatus.Ok);
         await Eventually.TrueAsync(
             () =>

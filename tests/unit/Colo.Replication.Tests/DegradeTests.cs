@@ -174,7 +174,7 @@ public sealed class DegradeTests
         await pair.Primary.WriteAsync(0, 4096, 0x11);
         VolumeRecord record = pair.Arbiter.Record;
         await pair.Arbiter.TryUpdateAsync(record, record with { Term = record.Term + 1, Primary = SecondaryNode }, CancellationToken.None);
-        await pair.PassTimeUntil(() => pair.Primary.ServeState == ServeState.Fenced, "fenced, although nobody has called it");
+        await pair.PassTimeUntil(() => pair.Primary.ServeState == ServeState.Fenced, "fenced without a call");
         (await pair.Primary.WriteAsync(0, Data)).ShouldBe(BlockStatus.Shutdown);
     }
 

@@ -159,7 +159,7 @@ public sealed class AgentWatcherTests
 
         await Eventually.TrueAsync(() => asked.Count(a => a.IsCompleted) == 32, "all but 8 have gone on");
         agent.Service.Questions.ShouldBe(8);
-        asked.Where(a => a.IsCompleted).ShouldAllBe(a => !a.Result[0].Answers, "nobody acts on what was last heard");
+        asked.Where(a => a.IsCompleted).ShouldAllBe(a => !a.Result[0].Answers, "an old report is not used");
         answer.SetResult();
         await Task.WhenAll(asked);
     }

@@ -18,7 +18,7 @@ public sealed class PlannedSwitchoverTests
             new VolumeAction.HoldWrites("node-a", 7)]);
         plan.Message.ShouldContain("node-a is cordoned");
         plan.TargetPrimary.ShouldBe("node-b");
-        plan.Switchover.ShouldBeNull("nobody asked, nobody is told");
+        plan.Switchover.ShouldBeNull("no switchover was requested");
     }
 
     [Fact]
