@@ -50,14 +50,11 @@ load_images() {
   done
 }
 
-# The chart as it is, but for where the images are, for a deletion that does not wait five minutes for a dead node, and for the admission policies:
-# this Kubernetes is too old for them.
+# The chart as it is, but for where the images are, and for a deletion that does not wait five minutes for a dead node.
 install_chart() {
-  # Kubernetes 1.20 does not know the CEL rules of the CRD. Without validation, it drops them.
   in_cluster "$COLO_PROGRAMS/helm" install "$release" charts/colo-operator --kubeconfig "$COLO_STATE/admin.kubeconfig" \
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
-    --disable-openapi-validation --server-side=false \
-    --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s --set admissionPolicy.enabled=false >"$results/helm.log" 2>&1 ||
+    --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
 }
@@ -129,7 +126,7 @@ print_sum() {
 possible() {
   local lacks=""
   [[ $(id -u) == 0 ]] || lacks="root: it makes namespaces, cgroups and containers"
-  [[ -d /sys/fs/cgroup/freezer ]] || lacks+="${lacks:+; }cgroups of version 1, which Kubernetes 1.20 expects"
+  [[ -w /sys/fs/cgroup/freezer/cgroup.procs || -w /sys/fs/cgroup/cgroup.subtree_control ]] || lacks+="${lacks:+; }writable cgroups in /sys/fs/cgroup"
   [[ -z $lacks ]] || { echo "make e2e needs $lacks" >&2; return 1; }
 }
 

@@ -26,7 +26,7 @@ start_etcd() {
 start_kube-apiserver() {
   local c=$state/certs arguments
   arguments=(
-    --etcd-servers=http://127.0.0.1:2379 --bind-address=0.0.0.0 --secure-port=6443 --insecure-port=0 --advertise-address="$switch_ip"
+    --etcd-servers=http://127.0.0.1:2379 --bind-address=0.0.0.0 --secure-port=6443 --advertise-address="$switch_ip"
     --tls-cert-file="$c/apiserver.crt" --tls-private-key-file="$c/apiserver.key" --client-ca-file="$c/ca.crt"
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction   # as kubeadm sets it up
     --allow-privileged=true --service-cluster-ip-range="$services"
@@ -43,7 +43,7 @@ start_kube-apiserver() {
 start_kube-controller-manager() {
   local c=$state/certs arguments
   arguments=(
-    --kubeconfig="$state/controller-manager.kubeconfig" --bind-address=127.0.0.1 --port=0 --leader-elect=false
+    --kubeconfig="$state/controller-manager.kubeconfig" --secure-port=0 --leader-elect=false
     --service-account-private-key-file="$c/accounts.key" --root-ca-file="$c/ca.crt" --use-service-account-credentials=true
     --cluster-signing-cert-file="$c/ca.crt" --cluster-signing-key-file="$c/ca.key"
     --allocate-node-cidrs=false --node-monitor-period=1s --node-monitor-grace-period="${node_grace_seconds}s"
@@ -57,7 +57,7 @@ start_kube-controller-manager() {
 }
 
 start_kube-scheduler() {
-  launch kube-scheduler "$programs/kube-scheduler" --kubeconfig="$state/scheduler.kubeconfig" --bind-address=127.0.0.1 --port=0 \
+  launch kube-scheduler "$programs/kube-scheduler" --kubeconfig="$state/scheduler.kubeconfig" --secure-port=0 \
     --leader-elect=false
 }
 

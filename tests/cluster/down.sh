@@ -4,7 +4,7 @@
 
 for node in $(node_names); do
   # Frozen processes do not die.
-  [[ ! -e $(freezer_of "$node") ]] || echo THAWED >"$(freezer_of "$node")"
+  cgroup_thaw "$node" 2>/dev/null || true
 done
 for file in "$state"/pids/*; do
   [[ ! -e $file ]] || end_process "$(basename "$file")"

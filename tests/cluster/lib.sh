@@ -21,13 +21,12 @@ readonly pods=10.244                        # node I gives its pods 10.244.I.0/2
 readonly services=10.96.0.0/16 api_service_ip=10.96.0.1
 readonly switch_ns=$cluster-cp bridge=$cluster-br
 
-# Kubernetes' defaults for a dead node (40 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
+# Kubernetes' defaults for a dead node (50 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
 # grace period.
 readonly node_lease_seconds=8 node_grace_seconds=8 eviction_seconds=5
 
 readonly pause_image=localhost/colo/pause:1
 readonly kubeconfig=$state/admin.kubeconfig
-readonly cgroups=(cpu cpuacct cpuset memory devices freezer blkio pids systemd)
 
 log() { printf '%(%H:%M:%S)T %s\n' -1 "$*" >&2; }
 die() { log "error: $*"; exit 1; }
@@ -63,35 +62,60 @@ end_process() {   # NAME: SIGKILL, since nothing here has a state worth saving a
 }
 ended() { ! pid_of "$1"; }
 
-# ---- cgroups (v1): one for the control plane and one per node, to freeze a node and give it a CPU share ----
+# ---- cgroups: one for the control plane and one per node, to freeze a node and give it a CPU share ----
 
+# Version 1 has a hierarchy for each of these controllers. Version 2 has one hierarchy, and this list is empty.
+controllers=()
+[[ -e /sys/fs/cgroup/cgroup.controllers ]] || controllers=(cpu cpuacct cpuset memory devices freezer blkio pids systemd)
+readonly controllers
+has_cgroup_v2() { ((${#controllers[@]} == 0)); }
+
+# The cluster runs about this many busy programs. Without a larger share, all together would get as much CPU time as one other thread.
+readonly cpu_share_factor=8
+
+cgroup_of() {   # CONTROLLER [NAME]: the folder of that cgroup, or of the whole cluster
+  if has_cgroup_v2; then echo "/sys/fs/cgroup/$cluster${2:+/$2}"; else echo "/sys/fs/cgroup/$1/$cluster${2:+/$2}"; fi
+}
+cgroups_of() {   # [NAME]: its folder in each hierarchy
+  local controller
+  for controller in "${controllers[@]:-all}"; do cgroup_of "$controller" "${1:-}"; done
+}
 cgroup_make() {
-  local controller parent path
-  for controller in "${cgroups[@]}"; do
-    parent=/sys/fs/cgroup/$controller
-    [[ -d $parent ]] || die "no cgroup v1 hierarchy '$controller': these scripts need cgroup v1"
-    for path in "$parent/$cluster" "$parent/$cluster/$1"; do
-      mkdir -p "$path"
+  local path file
+  for path in $(cgroups_of) $(cgroups_of "$1"); do
+    [[ -e ${path%/*}/cgroup.procs ]] || die "there is no cgroup hierarchy at ${path%/*}"
+    mkdir -p "$path"
+    if has_cgroup_v2; then
+      echo "+cpu +cpuset +memory +pids" >"${path%/*}/cgroup.subtree_control"
+    elif [[ -e $path/cpuset.cpus ]]; then
       # A new cpuset is empty and admits no process.
-      if [[ $controller == cpuset ]]; then
-        cat "$(dirname "$path")/cpuset.cpus" >"$path/cpuset.cpus"
-        cat "$(dirname "$path")/cpuset.mems" >"$path/cpuset.mems"
-      fi
-    done
+      for file in cpuset.cpus cpuset.mems; do cat "${path%/*}/$file" >"$path/$file"; done
+    fi
   done
+  if has_cgroup_v2; then
+    echo $((100 * cpu_share_factor)) >"$(cgroup_of cpu)/cpu.weight"
+  else
+    echo $((1024 * cpu_share_factor)) >"$(cgroup_of cpu)/cpu.shares"
+  fi
 }
 cgroup_enter() {
-  local controller
-  for controller in "${cgroups[@]}"; do echo $BASHPID >"/sys/fs/cgroup/$controller/$cluster/$1/cgroup.procs"; done
+  local path
+  for path in $(cgroups_of "$1"); do echo $BASHPID >"$path/cgroup.procs"; done
 }
+# PID: in version 2, the kubelet can use a node's cgroup only if that has no process of its own. So the process joins the control plane.
+cgroup_leave() { ! has_cgroup_v2 || echo "$1" >"$(cgroup_of all cp)/cgroup.procs"; }
 cgroup_remove() {   # [NAME]: that one, or all of the cluster
-  local controller path
-  for controller in "${cgroups[@]}"; do
-    path=/sys/fs/cgroup/$controller/$cluster${1:+/$1}
+  local path
+  for path in $(cgroups_of "${1:-}"); do
     [[ ! -d $path ]] || find "$path" -depth -type d -exec rmdir {} \; 2>/dev/null || true
   done
 }
-freezer_of() { echo "/sys/fs/cgroup/freezer/$cluster/$1/freezer.state"; }
+set_freezer() {   # NAME VALUE-IN-VERSION-1 VALUE-IN-VERSION-2
+  if has_cgroup_v2; then echo "$3" >"$(cgroup_of all "$1")/cgroup.freeze"; else echo "$2" >"$(cgroup_of freezer "$1")/freezer.state"; fi
+}
+cgroup_freeze() { set_freezer "$1" FROZEN 1; }
+cgroup_thaw() { set_freezer "$1" THAWED 0; }
+cgroup_is_frozen() { grep -qsxE 'FROZEN|frozen 1' "$(cgroup_of freezer "$1")"/{freezer.state,cgroup.events}; }
 
 # ---- nodes ----
 

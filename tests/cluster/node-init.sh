@@ -26,7 +26,7 @@ boot() {
   cd /
   umount -l /old
   rmdir /old
-  mount --make-rshared /                       # the kubelet wants it so
+  mount --make-rshared /                       # a pod's mounts below /var/lib/kubelet can propagate to the node and to other pods
   exec /bin/bash /colo/cluster/node-init.sh services
 }
 
@@ -36,9 +36,11 @@ bind_read_only() { mount --bind "$1" "$2"; mount -o remount,bind,ro "$2"; }
 make_devices() {
   mount -t tmpfs -o mode=755 dev dev
   local device
-  for device in null zero full random urandom tty kmsg fuse; do
+  for device in null zero full random urandom tty kmsg fuse loop-control; do
     [[ ! -c /dev/$device ]] || cp -a "/dev/$device" "dev/$device"
   done
+  # All nodes share the kernel's loop devices. Nothing adds a file to this /dev when the kernel adds a device, so create them in advance.
+  for device in {0..127}; do mknod -m 660 "dev/loop$device" b 7 "$device"; done
   mkdir dev/{pts,shm,mqueue}
   mount -t devpts -o newinstance,ptmxmode=0666,mode=620,gid=5 devpts dev/pts
   ln -s pts/ptmx dev/ptmx
@@ -50,6 +52,13 @@ make_devices() {
 # Mounted from within the cgroup namespace they show this node's part only.
 make_cgroups() {
   local controller
+  if [[ -z $CGROUPS ]]; then
+    mount -t cgroup2 cgroup2 sys/fs/cgroup
+    # In version 2, only a cgroup without processes can pass controllers on to its children.
+    mkdir sys/fs/cgroup/init
+    echo $$ >sys/fs/cgroup/init/cgroup.procs
+    return
+  fi
   mount -t tmpfs -o mode=755 cgroup sys/fs/cgroup
   for controller in $CGROUPS; do
     mkdir "sys/fs/cgroup/$controller"
@@ -80,16 +89,13 @@ LIST
 
 services() {
   export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
-  export AWS_EC2_METADATA_DISABLED=true        # else the kubelet asks a metadata server for 4 s
   mkdir -p /var/log/node
   keep_running containerd containerd --config /etc/containerd/config.toml --log-level warn &
   local tries archive
   for ((tries = 0; tries < 200; tries++)); do ctr version >/dev/null 2>&1 && break; sleep 0.1; done
   for archive in /var/lib/colo-images/*.tar; do import "$archive"; done
   keep_running kubelet /colo/programs/kubelet --config=/etc/kubernetes/kubelet.yaml --kubeconfig=/etc/kubernetes/kubelet.kubeconfig \
-    --hostname-override="$NODE" --node-ip="$NODE_IP" --container-runtime=remote \
-    --container-runtime-endpoint=unix:///run/containerd/containerd.sock --pod-infra-container-image="$PAUSE_IMAGE" \
-    --root-dir=/var/lib/kubelet --v=1 &
+    --hostname-override="$NODE" --node-ip="$NODE_IP" --root-dir=/var/lib/kubelet --v=1 &
   while :; do wait || true; sleep 1; done      # and reaps orphans
 }
 

@@ -24,8 +24,7 @@ boot() {
 
   cgroup_remove "$node"      # containers of its last life: the kubelet's statistics would stall at each
   cgroup_make "$node"
-  export NODE=$node NODE_IP=$ip NODE_ROOT=$folder/root NODE_DISK=$disk PROGRAMS=$programs SCRIPTS=$here CGROUPS="${cgroups[*]}" \
-    PAUSE_IMAGE=$pause_image
+  export NODE=$node NODE_IP=$ip NODE_ROOT=$folder/root NODE_DISK=$disk PROGRAMS=$programs SCRIPTS=$here CGROUPS="${controllers[*]}"
   (
     cgroup_enter "$node"
     # In this order: unshare's cgroup namespace has the node's own cgroup as its root, and node-init.sh becomes PID 1.
@@ -33,10 +32,14 @@ boot() {
       unshare --mount --uts --ipc --cgroup --pid --fork --propagation private -- bash "$here/node-init.sh" boot
   ) >>"$state/logs/$node.log" 2>&1 </dev/null &
   local parent=$! init
-  first_child() { init=$(<"/proc/$parent/task/$parent/children") && init=${init// /} && [[ -n $init ]]; }
+  # Until it has become unshare, the parent has other children.
+  first_child() {
+    [[ $(<"/proc/$parent/comm") == unshare ]] && init=$(<"/proc/$parent/task/$parent/children") && init=${init// /} && [[ -n $init ]]
+  }
   poll 10 "$node's first process" first_child
   first_child
   remember "$node" "$init"
+  cgroup_leave "$parent"
 }
 
 # Connects the node's eth0 to the switch. The MAC address is fixed, so that ARP entries stay valid after a reboot.
@@ -112,6 +115,7 @@ authentication: {anonymous: {enabled: false}, webhook: {enabled: true}, x509: {c
 authorization: {mode: Webhook}
 tlsCertFile: /etc/kubernetes/$node.crt
 tlsPrivateKeyFile: /etc/kubernetes/$node.key
+containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 cgroupRoot: /                       # of the node's cgroup namespace
 failSwapOn: false
@@ -137,20 +141,18 @@ kill_() {
 cut_() { in_switch ip link set "$cable" down; }
 
 freeze() {
-  local freezer
-  freezer=$(freezer_of "$node")
-  echo FROZEN >"$freezer"
-  poll 20 "$node frozen" grep -q FROZEN "$freezer"
+  cgroup_freeze "$node"
+  poll 20 "$node frozen" cgroup_is_frozen "$node"
 }
 
 heal() {
   in_switch ip link set "$cable" up
-  echo THAWED >"$(freezer_of "$node")"
+  cgroup_thaw "$node"
 }
 
 pids() {
   local pid
-  find "/sys/fs/cgroup/pids/$cluster/$node" -name cgroup.procs -exec cat {} + | while read -r pid; do
+  find "$(cgroup_of pids "$node")" -name cgroup.procs -exec cat {} + | while read -r pid; do
     tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline" | grep -qF -- "$1" && echo "$pid"
   done || true
 }

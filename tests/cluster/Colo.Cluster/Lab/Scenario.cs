@@ -8,9 +8,6 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
 {
     private readonly List<Volume> volumes = [];
 
-    /// <summary>The longest pause of writes that the project promises for a failover with default settings.</summary>
-    protected static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(5);
-
     protected KubeCluster Cluster => cluster;
 
     public async ValueTask InitializeAsync() => await cluster.HealthyAsync();

@@ -117,7 +117,6 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
     private static async Task HelmUpgradeAsync(string tag) => (await Tool.RunAsync(
         await KubePrograms.PathOfAsync("helm"),
         ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "upgrade", ClusterSettings.Release,
-            ClusterSettings.Chart, "--reuse-values",
-            "--disable-openapi-validation", "--server-side=false", "--set", $"image.tag={tag}"]))
+            ClusterSettings.Chart, "--reuse-values", "--set", $"image.tag={tag}"]))
         .EnsureSuccess();
 }

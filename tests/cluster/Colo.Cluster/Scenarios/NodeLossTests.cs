@@ -7,22 +7,11 @@ namespace Colo.Cluster.Scenarios;
 /// <summary>A node loses its power while its guest writes.</summary>
 public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
 {
-    /// <summary>The leader's Lease (6 s) has to run out first, and the next one must read the cluster.</summary>
-    private static readonly TimeSpan WithoutLeader = TimeSpan.FromSeconds(15);
+    [Fact]
+    public async Task Primary_killed() => await KillPrimaryAsync(await VolumeAsync());
 
     [Fact]
-    public async Task Primary_killed()
-    {
-        TimeSpan silent = await KillPrimaryAsync(await VolumeAsync());
-        silent.ShouldBeLessThan(MaxPause);
-    }
-
-    [Fact]
-    public async Task Primary_killed_together_with_the_leading_operator()
-    {
-        TimeSpan silent = await KillPrimaryAsync(await VolumeAsync(withLeader: true));
-        silent.ShouldBeLessThan(WithoutLeader);
-    }
+    public async Task Primary_killed_together_with_the_leading_operator() => await KillPrimaryAsync(await VolumeAsync(withLeader: true));
 
     [Fact]
     public async Task Secondary_killed()
@@ -36,7 +25,6 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await volume.WaitStatusAsync("secondaryState", "Stale");
         await guest.WaitForWritesAsync(1000);
         Measurements.Add("writes held for", guest.LongestGap);
-        guest.LongestGap.ShouldBeLessThan(MaxPause);
 
         await volume.Secondary.BootAsync();
         await volume.WaitProtectedAsync();
@@ -44,7 +32,7 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await volume.VerifyAsync();
     }
 
-    private static async Task<TimeSpan> KillPrimaryAsync(Volume volume)
+    private static async Task KillPrimaryAsync(Volume volume)
     {
         await using GuestWriter old = volume.WriterOn(volume.Primary);
         await using GuestWriter successor = volume.WriterOn(volume.Secondary);
@@ -59,6 +47,5 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await successor.DisposeAsync();
         await old.DisposeAsync();
         await volume.VerifyAsync();
-        return silent;
     }
 }

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
 using Colo.Testing;
+using Colo.Testing.Kube;
 
 namespace Colo.Cluster.Scenarios;
 
@@ -39,6 +40,27 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
         Measurements.Add("deleted within", Stopwatch.GetElapsedTime(start));
         volume.HasFilesOn(volume.Primary).ShouldBeFalse();
         volume.HasFilesOn(volume.Secondary).ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task Forbidden_changes_rejected()
+    {
+        Volume volume = await VolumeAsync();
+        (await Cluster.Kubectl.RunAsync("patch", "rvol", volume.Name, "--type=merge", "-p", """{"spec": {"size": "32Mi"}}"""))
+            .Error.ShouldContain("cannot be changed by this version");
+
+        // The token that the kubelet gave to the secondary's agent.
+        string token = (await ClusterSettings.ScriptAsync(
+            "node.sh", "sh", volume.Secondary.Name, "sh", "-c",
+            "cat /var/lib/kubelet/pods/*/volumes/kubernetes.io~projected/service-account/token"))
+            .Trim();
+        ToolResult takeover = await Tool.RunAsync(
+            await KubePrograms.PathOfAsync("kubectl"),
+            "--kubeconfig=/dev/null", "--server=https://127.0.0.1:6443", $"--token={token}",
+            $"--certificate-authority={Path.Combine(ClusterSettings.State, "certs", "ca.crt")}",
+            "patch", "rvol", volume.Name, "--subresource=status", "--type=merge",
+            "-p", $$$"""{"status": {"currentPrimary": "{{{volume.Secondary.Name}}}"}}""");
+        takeover.Error.ShouldContain($"the agent of {volume.Secondary.Name} cannot write the status of this volume");
     }
 
     [Fact]
