@@ -62,7 +62,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, token);
         try
         {
-            return await RenewAsync(either.Token);
+            return await WriteIfHeldAsync(options.Identity, either.Token);
         }
         catch (ApiException e)
         {
@@ -82,7 +82,12 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         try
         {
             // A shutdown must not cancel the release. The request has its own timeout.
-            await WriteAsync(string.Empty, isNewTerm: false, CancellationToken.None);
+            if (await WriteIfHeldAsync(string.Empty, CancellationToken.None) is { } holder)
+            {
+                log.NotReleased(key, options.Identity, $"{holder} holds it");
+                return;
+            }
+
             log.Released(key, options.Identity);
         }
         catch (ApiException e)
@@ -91,11 +96,12 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         }
     }
 
-    private async Task<string?> RenewAsync(CancellationToken token)
+    /// <returns>Null if it was written. Otherwise the other candidate that holds the Lease.</returns>
+    private async Task<string?> WriteIfHeldAsync(string holder, CancellationToken token)
     {
         try
         {
-            await WriteAsync(options.Identity, isNewTerm: false, token);
+            await WriteAsync(holder, isNewTerm: false, token);
             return null;
         }
         catch (ApiException e) when (e.Kind is ApiErrorKind.Conflict or ApiErrorKind.NotFound or ApiErrorKind.AlreadyExists)
@@ -109,7 +115,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
             return string.IsNullOrEmpty(seen.Value.Spec?.HolderIdentity) ? "(no holder)" : seen.Value.Spec.HolderIdentity;
         }
 
-        await WriteAsync(options.Identity, isNewTerm: false, token);
+        await WriteAsync(holder, isNewTerm: false, token);
         return null;
     }
 

@@ -48,6 +48,25 @@ public sealed class LeaderElectionTests(KubeApiServerFixture kube) : IDisposable
         lease.LeaseTransitions.ShouldBe(1);
     }
 
+    /// <summary>A renewal that the shutdown cancels may also change the Lease without the leader knowing.</summary>
+    [Fact]
+    public async Task A_leader_releases_a_Lease_that_changed_after_its_last_renewal()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        LeaderElectionOptions patient = new()
+        {
+            Namespace = ns,
+            Name = "colo",
+            Identity = "only",
+            LeaseDuration = TimeSpan.FromHours(3),
+            RenewDeadline = TimeSpan.FromHours(2),
+            RetryPeriod = TimeSpan.FromHours(1),
+        };
+        await new LeaderElectionService(client, patient, TimeProvider.System, NullLogger.Instance, _ => { })
+            .RunAsync(_ => kube.Admin.OutputAsync("label", "lease", "colo", "-n", ns, "changed=yes"), CancellationToken.None);
+        (await LeaseAsync(ns)).Spec.HolderIdentity.ShouldBeNullOrEmpty();
+    }
+
     [Fact]
     public async Task A_silent_network_ends_leadership_as_a_closed_one_does()
     {
