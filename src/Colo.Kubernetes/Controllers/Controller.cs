@@ -4,13 +4,29 @@ namespace Colo.Kubernetes;
 
 public sealed class Controller(WorkQueue queue, IReconciler reconciler, ControllerOptions options, TimeProvider time, ILogger log)
 {
-    public Task RunAsync(CancellationToken token)
+    private readonly Lock gate = new();
+
+    /// <summary>Objects that a worker reconciles now, or whose last result was <see cref="ReconcileResult.IsUnfinished"/>.</summary>
+    private readonly HashSet<ObjectKey> inProgress = [];
+
+    private readonly TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Reconciles objects until it is stopped or cancelled. Call it only once.</summary>
+    /// <param name="stop">Starts no new work, and returns when the work in progress has finished.</param>
+    /// <param name="token">Cancels the running reconciles, and returns when they have ended.</param>
+    public async Task RunAsync(CancellationToken stop, CancellationToken token)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(options.Workers, 1);
-        return Task.WhenAll(Enumerable.Range(0, options.Workers).Select(_ => Task.Run(() => WorkAsync(token), CancellationToken.None)));
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(token);
+        await using CancellationTokenRegistration stopping = stop.Register(() => CheckFinished(stop));
+        Task workers = Task.WhenAll(
+            Enumerable.Range(0, options.Workers).Select(_ => Task.Run(() => WorkAsync(stop, end.Token), CancellationToken.None)));
+        await Task.WhenAny(workers, finished.Task);
+        await end.CancelAsync();
+        await workers;
     }
 
-    private async Task WorkAsync(CancellationToken token)
+    private async Task WorkAsync(CancellationToken stop, CancellationToken token)
     {
         while (!token.IsCancellationRequested)
         {
@@ -26,7 +42,10 @@ public sealed class Controller(WorkQueue queue, IReconciler reconciler, Controll
 
             try
             {
-                await WorkOnAsync(key, token);
+                if (TryBegin(key, out bool wasUnfinished, stop))
+                {
+                    End(key, isUnfinished: await WorkOnAsync(key, token) ?? wasUnfinished, stop);
+                }
             }
             finally
             {
@@ -35,21 +54,62 @@ public sealed class Controller(WorkQueue queue, IReconciler reconciler, Controll
         }
     }
 
-    private async Task WorkOnAsync(ObjectKey key, CancellationToken token)
+    /// <returns>False if the controller is stopping and the object has nothing to finish.</returns>
+    private bool TryBegin(ObjectKey key, out bool wasUnfinished, CancellationToken stop)
+    {
+        lock (gate)
+        {
+            wasUnfinished = inProgress.Contains(key);
+            return wasUnfinished || (!stop.IsCancellationRequested && inProgress.Add(key));
+        }
+    }
+
+    private void End(ObjectKey key, bool isUnfinished, CancellationToken stop)
+    {
+        if (isUnfinished)
+        {
+            return;
+        }
+
+        lock (gate)
+        {
+            inProgress.Remove(key);
+        }
+
+        CheckFinished(stop);
+    }
+
+    private void CheckFinished(CancellationToken stop)
+    {
+        lock (gate)
+        {
+            if (stop.IsCancellationRequested && inProgress.Count == 0)
+            {
+                finished.TrySetResult();
+            }
+        }
+    }
+
+    /// <returns>Whether the object is unfinished. Null if the reconcile failed or was cancelled.</returns>
+    private async Task<bool?> WorkOnAsync(ObjectKey key, CancellationToken token)
     {
         long start = time.GetTimestamp();
         KubernetesMetrics.ActiveWorkers.WithLabels(options.Name).Inc();
         try
         {
-            Succeeded(key, await ReconcileAsync(key, token));
+            ReconcileResult result = await ReconcileAsync(key, token);
+            Succeeded(key, result);
+            return result.IsUnfinished;
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {
             // The process is stopping. The next leader starts from the current state.
+            return null;
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
             Failed(key, e);
+            return null;
         }
         finally
         {

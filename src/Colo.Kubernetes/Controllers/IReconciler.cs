@@ -8,6 +8,9 @@ public interface IReconciler
 
 public readonly record struct ReconcileResult(TimeSpan? RequeueAfter)
 {
+    /// <summary>The object is in the middle of an operation that takes several reconciles. A stopping controller completes it.</summary>
+    public bool IsUnfinished { get; init; }
+
     public static ReconcileResult Done => default;
 
     public static ReconcileResult After(TimeSpan delay) => new(delay);

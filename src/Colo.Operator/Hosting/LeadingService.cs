@@ -22,12 +22,22 @@ internal sealed class LeadingService(
     ILogger<LeadingService> log,
     AgentCertificateSigner? certificates = null) : BackgroundService
 {
+    private volatile bool isReconciling;
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         cluster.Unreadable += o => events.Unreadable(o);
+
+        // A drain starts a switchover and evicts the leader at the same time. The guest would wait for the next leader, so this one
+        // finishes first. It needs its informers and its Lease until then.
+        using CancellationTokenSource end = new();
+        await using CancellationTokenRegistration stopping =
+            stoppingToken.Register(() => end.CancelAfter(isReconciling ? options.FinishTimeout : TimeSpan.Zero));
         try
         {
-            await Together.RunAsync(stoppingToken, cluster.RunAsync, recorder.RunAsync, token => election.RunAsync(LeadAsync, token));
+            await Together.RunAsync(
+                end.Token, cluster.RunAsync, recorder.RunAsync,
+                token => election.RunAsync(leading => LeadAsync(stoppingToken, leading), token));
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {
@@ -45,14 +55,16 @@ internal sealed class LeadingService(
     }
 
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
-    private Task LeadAsync(CancellationToken token) =>
-        certificates is null ? DriveAsync(token) : Together.RunAsync(token, certificates.RunAsync, DriveAsync);
+    private Task LeadAsync(CancellationToken stop, CancellationToken token) => certificates is null
+        ? DriveAsync(stop, token)
+        : Together.RunAsync(token, certificates.RunAsync, together => DriveAsync(stop, together));
 
-    private async Task DriveAsync(CancellationToken token)
+    private async Task DriveAsync(CancellationToken stop, CancellationToken token)
     {
         await cluster.Heard.WaitAsync(token);
         log.Leads(options.Identity, options.WatchNamespaces.Count == 0 ? "all namespaces" : string.Join(", ", options.WatchNamespaces));
+        isReconciling = true;
         await new Controller(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log)
-            .RunAsync(token);
+            .RunAsync(stop, token);
     }
 }

@@ -40,7 +40,7 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
-        builder.Services.AddLeadership();
+        builder.Services.AddLeadership(options);
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
@@ -102,12 +102,12 @@ public static class OperatorHost
         services.AddSingleton<VolumeWorker>();
     }
 
-    private static void AddLeadership(this IServiceCollection services)
+    private static void AddLeadership(this IServiceCollection services, OperatorOptions options)
     {
         services.AddSingleton<LeaderElection>();
         services.AddHostedService<LeadingService>();
         services.AddHealthChecks().AddCheck<OperatorHealth>("ready");
-        services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(10));
+        services.Configure<HostOptions>(host => host.ShutdownTimeout = options.FinishTimeout + TimeSpan.FromSeconds(10));
     }
 
     private static void AddOperatorListener(this WebApplicationBuilder builder, OperatorOptions options) =>

@@ -27,6 +27,10 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("TIME", "duration of the leader's Lease", Least = "2s", Most = "5m")]
     public TimeSpan LeaderLease { get; init; } = TimeSpan.FromSeconds(6);
 
+    /// <summary>Short, because no operator starts a failover meanwhile. A switchover usually takes less than a second.</summary>
+    [Option("TIME", "how long a stopping leader may take to finish its reconciles, switchovers and failovers", Most = "5m")]
+    public TimeSpan FinishTimeout { get; init; } = TimeSpan.FromSeconds(5);
+
     [Option(
         "NAME[@NODE]",
         "name in the leader's Lease (default: host name and a random suffix). With @NODE, a standby takes over sooner if that node fails",

@@ -35,6 +35,12 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
 
     public bool IsSwitchingOver { get; set; }
 
+    /// <summary>
+    /// True from the first action of a change of primary until a plan has nothing more to do. The guest may be waiting meanwhile,
+    /// also for the new primary to attach its secondary.
+    /// </summary>
+    public bool IsChangingPrimary { get; set; }
+
     /// <summary>Monotonic time of the failed primary's last heartbeat.</summary>
     public long? FailoverBegan { get; set; }
 

@@ -41,7 +41,8 @@ internal sealed class VolumeWorker(
             return ReconcileResult.Done;
         }
 
-        return ReconcileResult.After(await ReconcileAsync(session, token));
+        TimeSpan delay = await ReconcileAsync(session, token);
+        return ReconcileResult.After(delay) with { IsUnfinished = session.IsChangingPrimary };
     }
 
     private async Task<TimeSpan> ReconcileAsync(VolumeSession session, CancellationToken token)
@@ -86,6 +87,8 @@ internal sealed class VolumeWorker(
 
         // 5. Execute. The guest thaws before the slot is released, because thawing may take long.
         await using IAsyncDisposable? frozenGuest = await quiesce.FreezeIfNeededAsync(session.Volume, plan, token);
+        session.IsChangingPrimary = plan.State is VolumeState.SwitchingOver or VolumeState.TakingOver or VolumeState.Promoting
+            || (session.IsChangingPrimary && (plan.Actions.Count > 0 || plan.State == VolumeState.PrimaryWaiting));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
 
         // 6. Publish the result.

@@ -128,13 +128,36 @@ public sealed class ControllerTests
         lines.ShouldContain("controller_runtime_active_workers{controller=\"measured\"} 0");
     }
 
+    [Fact]
+    public async Task A_stopping_controller_completes_an_unfinished_object_and_begins_no_other()
+    {
+        (ObjectKey begun, ObjectKey other) = (new("ns", "begun"), new("ns", "other"));
+        ConcurrentQueue<ObjectKey> calls = new();
+        using CancellationTokenSource stop = new();
+        using WorkQueue queue = new("stopping", Fast, TimeProvider.System);
+        Reconciler reconciler = new(async (key, token) =>
+        {
+            calls.Enqueue(key);
+            queue.Add(other);
+            await stop.CancelAsync();
+            token.IsCancellationRequested.ShouldBeFalse();
+            return calls.Count == 2
+                ? throw new IOException("a failure does not finish the object")
+                : ReconcileResult.After(TimeSpan.FromMilliseconds(1)) with { IsUnfinished = calls.Count < 3 };
+        });
+        queue.Add(begun);
+        await new Controller(queue, reconciler, new() { Name = queue.Name, Workers = 1 }, TimeProvider.System, NullLogger.Instance)
+            .RunAsync(stop.Token, CancellationToken.None).WaitAsync(Tool.DefaultTimeout);
+        calls.ShouldBe([begun, begun, begun]);
+    }
+
     private static async Task RunWhileAsync(
         WorkQueue queue, Func<ObjectKey, CancellationToken, ValueTask<ReconcileResult>> reconcile, Func<Task> test, TimeSpan? bound = null)
     {
         using CancellationTokenSource stop = new();
         ControllerOptions options = new() { Name = queue.Name, ReconcileTimeout = bound ?? TimeSpan.FromMinutes(1) };
         Controller controller = new(queue, new Reconciler(reconcile), options, TimeProvider.System, NullLogger.Instance);
-        Task running = controller.RunAsync(stop.Token);
+        Task running = controller.RunAsync(CancellationToken.None, stop.Token);
         await test();
         await stop.CancelAsync();
         await running;

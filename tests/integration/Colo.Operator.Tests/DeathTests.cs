@@ -86,6 +86,25 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
+    public async Task An_operator_that_is_stopped_in_a_switchover_leaves_no_guest_waiting()
+    {
+        await using MortalOperator op = await MortalOperator.StartAsync(Cluster, steps: int.MaxValue, finishTimeout: "5m");
+        (string primary, string secondary) = await ProtectedVolumeAsync();
+        await using GuestWriter guest = StartGuest();
+        await guest.WaitForWritesAsync(20, "a guest writes");
+        TaskCompletionSource<Task> stopping = new();
+        op.Mortality.AfterStep = step => _ = step == "Release" && stopping.TrySetResult(op.StopAsync());
+
+        await Cluster.Admin.OutputAsync("cordon", primary);
+        await stopping.Task.Unwrap().WaitAsync(Tool.DefaultTimeout);
+
+        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(secondary);
+        (await Cluster.ConditionAsync("v", "Ready")).ShouldBe("True");
+        await guest.WaitForWritesAsync(20, "the guest continues without an operator");
+        await guest.VerifyAsync();
+    }
+
+    [Fact]
     public async Task A_leader_that_dies_with_its_node_is_replaced_before_its_Lease_is_over()
     {
         string[] election = ["--leader-elect=true", "--leader-lease=30s"];

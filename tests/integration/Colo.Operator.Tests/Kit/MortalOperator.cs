@@ -25,10 +25,11 @@ internal sealed class MortalOperator : IAsyncDisposable
 
     public Mortality Mortality { get; }
 
-    public static async Task<MortalOperator> StartAsync(ColoCluster cluster, int steps)
+    public static async Task<MortalOperator> StartAsync(ColoCluster cluster, int steps, string finishTimeout = "0s")
     {
         Mortality mortality = new(steps);
-        string[] arguments = cluster.OperatorArguments($"--metrics-listen=127.0.0.1:{LoopbackPort.FindFree()}");
+        string[] arguments = cluster.OperatorArguments(
+            $"--metrics-listen=127.0.0.1:{LoopbackPort.FindFree()}", $"--finish-timeout={finishTimeout}");
         WebApplication app = OperatorHost.Build(OperatorOptions.Command().Read(arguments), services =>
         {
             services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(
@@ -38,6 +39,10 @@ internal sealed class MortalOperator : IAsyncDisposable
         await app.StartAsync();
         return new(app, mortality);
     }
+
+    /// <summary>Stops the operator as SIGTERM does. The operator has seen the request when this returns its task.</summary>
+    public Task StopAsync() =>
+        app.Services.GetServices<IHostedService>().OfType<BackgroundService>().Single().StopAsync(CancellationToken.None);
 
     public async ValueTask DisposeAsync()
     {
@@ -66,12 +71,16 @@ internal sealed class Mortality(int steps)
 
     public string LastStep { get; private set; } = "";
 
+    /// <summary>Called with the name of each step that has taken effect, before the operator sees its result.</summary>
+    public Action<string>? AfterStep { get; set; }
+
     public void Kill() => died.TrySetResult();
 
     public async Task<T> StepAsync<T>(string name, Func<Task<T>> step, CancellationToken token)
     {
         await HoldIfDeadAsync(token);
         T done = await step();
+        AfterStep?.Invoke(name);
         if (Interlocked.Decrement(ref left) == 0)
         {
             LastStep = name;
