@@ -14,13 +14,16 @@ internal sealed class DiskFaults : IDisposable
     /// <summary>Fails flushes of files, but not of directories.</summary>
     public bool FailsFileFlushes { get; set; }
 
+    /// <summary>Gets a read, write or flush, and a descriptor of its file. Returns true to fail it.</summary>
+    public Func<FuseOpcode, int, bool>? FailsFile { get; set; }
+
     /// <summary>No request is answered.</summary>
     public void Hang() => answers.Reset();
 
     public void GoOn() => answers.Set();
 
     /// <returns>0, or the errno that fails the request.</returns>
-    public int Meet(FuseOpcode opcode)
+    public int Meet(FuseOpcode opcode, int descriptor)
     {
         if (!ReachesDisk(opcode))
         {
@@ -34,6 +37,7 @@ internal sealed class DiskFaults : IDisposable
             FuseOpcode.FsyncDirectory => FailsFlushes,
             _ => false,
         };
+        fails |= opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync && FailsFile?.Invoke(opcode, descriptor) == true;
         return fails ? Posix.EIO : 0;
     }
 

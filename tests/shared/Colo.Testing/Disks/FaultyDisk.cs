@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Globalization;
 
 namespace Colo.Testing.Disks;
@@ -105,6 +106,23 @@ public sealed class FaultyDisk : IAsyncDisposable
         });
     }
 
+    /// <summary>The file has bad blocks: its reads, writes and flushes fail. A new file of the same name works.</summary>
+    /// <returns>An action that ends the fault.</returns>
+    public Action BreakFile(string path)
+    {
+        int file = Posix.Open(Path.Combine(Below, Path.GetRelativePath(Directory, path)), Posix.O_PATH);
+        ulong inode = InodeOf(file) ?? throw new FileNotFoundException(path);
+        _ = Posix.Close(file);
+        return FailFiles((_, other) => InodeOf(other) == inode);
+    }
+
+    /// <summary>Like <see cref="BreakFile"/>, for all present and future files whose name starts with the prefix.</summary>
+    public Action BreakFilesNamed(string prefix) => FailFiles((_, file) => IsNamed(file, prefix));
+
+    /// <summary>Fails the flushes of files whose name starts with the prefix, whenever the condition holds.</summary>
+    public Action FailFlushesOf(string prefix, Func<bool> condition) =>
+        FailFiles((opcode, file) => opcode == FuseOpcode.Fsync && IsNamed(file, prefix) && condition());
+
     /// <summary>No request is answered.</summary>
     public Task<Func<Task>> HangAsync()
     {
@@ -153,6 +171,21 @@ public sealed class FaultyDisk : IAsyncDisposable
         }
 
         faults.Dispose();
+    }
+
+    private Action FailFiles(Func<FuseOpcode, int, bool> fails)
+    {
+        faults.FailsFile = fails;
+        return () => faults.FailsFile = null;
+    }
+
+    private static bool IsNamed(int descriptor, string prefix) =>
+        Path.GetFileName(new FileInfo(FuseNodes.PathOf(descriptor)).LinkTarget)?.StartsWith(prefix, StringComparison.Ordinal) == true;
+
+    private static ulong? InodeOf(int descriptor)
+    {
+        Span<byte> statx = stackalloc byte[Posix.StatxBytes];
+        return Posix.Stat(descriptor, statx) < 0 ? null : BinaryPrimitives.ReadUInt64LittleEndian(statx[32..]);
     }
 
     private void Hang()

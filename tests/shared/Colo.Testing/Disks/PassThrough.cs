@@ -25,7 +25,7 @@ internal sealed class PassThrough(string directory, DiskFaults faults, bool cach
 
     /// <returns>The length of the reply's body, a negative errno, or <see cref="NoAnswer"/>.</returns>
     public int Handle(FuseRequest request, Span<byte> reply) =>
-        faults.Meet(request.Opcode) is var fault and not 0 ? -fault : request.Opcode switch
+        faults.Meet(request.Opcode, nodes.Descriptor(request.Node)) is var fault and not 0 ? -fault : request.Opcode switch
     {
         FuseOpcode.Initialize => Initialize(request, reply),
         FuseOpcode.Lookup => Entry(request.Node, request.Name(0), reply),
