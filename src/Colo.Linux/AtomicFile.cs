@@ -8,7 +8,7 @@ namespace Colo.Linux;
 /// <summary>A small state file that is replaced atomically. A completed write survives a power cut.</summary>
 /// <remarks>
 /// <para>Without slots, each write syncs a temporary file and renames it. With slots, writes alternate between two preallocated slots and
-/// the newest valid one counts. That also works on a full disk.</para>
+/// the newest valid one counts. That also works on a full disk. A file with a bad block is replaced by a rename.</para>
 /// <para>The header has 36 bytes, little-endian: magic "COLOATOM", format version (16 bits), content version minus one (16 bits), kind,
 /// sequence, content length, and a CRC-32C of header and content. A damaged or unreadable file throws <see cref="StateFileException"/>
 /// and is never treated as missing.</para>
@@ -36,7 +36,9 @@ public sealed class AtomicFile
     private readonly int slotBytes;
     private long highestSeen;
 
-    /// <summary>After a restart or a failed sync, the newest slot may be only in the page cache.</summary>
+    /// <summary>
+    /// True if the newest slot and the file's name are known to be on disk. After a restart or a failed sync, they may be only cached.
+    /// </summary>
     private bool isDurable;
 
     /// <param name="path">The directory must exist.</param>
@@ -73,7 +75,10 @@ public sealed class AtomicFile
         ArgumentOutOfRangeException.ThrowIfGreaterThan(content.Length, MaxContentBytes, nameof(content));
         lock (gate)
         {
-            return WriteLocked(content, Math.Max(highestSeen, ReadLocked(0)?.Sequence ?? 0) + 1, syncName);
+            long? stored = StoredSequence();
+            long sequence = Math.Max(highestSeen, stored ?? 0) + 1;
+            Replace(Compose(content, sequence, contentVersion), syncName, mayUseSlot: stored is not null);
+            return sequence;
         }
     }
 
@@ -182,10 +187,17 @@ public sealed class AtomicFile
         return new AtomicFileContent(1, content, 1);
     }
 
-    private long WriteLocked(ReadOnlySpan<byte> content, long sequence, bool syncName)
+    /// <summary>Null after an I/O error in a file whose content this object knows. Replacing that file destroys nothing.</summary>
+    private long? StoredSequence()
     {
-        Replace(Compose(content, sequence, contentVersion), syncName);
-        return sequence;
+        try
+        {
+            return ReadLocked(0)?.Sequence ?? 0;
+        }
+        catch (StateFileException e) when (e.Error == StateFileError.Io && slotBytes > 0 && highestSeen > 0)
+        {
+            return null;
+        }
     }
 
     private byte[]? ReadBytes()
@@ -227,19 +239,20 @@ public sealed class AtomicFile
         return file;
     }
 
-    private void Replace(byte[] image, bool syncName)
+    private void Replace(byte[] image, bool syncName, bool mayUseSlot = true)
     {
+        bool wasDurable = isDurable;
+        isDurable = false;
         bool hasNewName;
         try
         {
-            hasNewName = slotBytes == 0 || !TryWriteSlot(image);
+            hasNewName = slotBytes == 0 || !mayUseSlot || !TryWriteSlot(image, wasDurable);
             if (hasNewName)
             {
                 // Write the zeroes, because writing to a preallocated extent may still need space.
                 byte[] whole = new byte[slotBytes == 0 ? image.Length : 2 * Math.Max(slotBytes, image.Length)];
                 image.CopyTo(whole, 0);
                 WholeFile.Replace(Path, whole);
-                isDurable = true;
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -249,35 +262,44 @@ public sealed class AtomicFile
 
         // Update this before the directory is synced. If that fails, the next write must still get a higher sequence number.
         highestSeen = Math.Max(highestSeen, SequenceOf(image));
-        if (hasNewName && syncName)
+        if ((hasNewName || !wasDurable) && syncName)
         {
             SyncDirectory("is written");
         }
+
+        isDurable = true;
     }
 
-    private bool TryWriteSlot(byte[] image)
+    /// <summary>Returns false if the file has no slots, if they are too small, or after an I/O error.</summary>
+    private bool TryWriteSlot(byte[] image, bool isNewestDurable)
     {
-        if (ReadBytes() is not { } file || NewestIn(file) is not { Slot: { } newest } found || image.Length > file.Length / 2)
+        try
+        {
+            if (ReadBytes() is not { } file || NewestIn(file) is not { Slot: { } newest } found || image.Length > file.Length / 2)
+            {
+                return false;
+            }
+
+            int size = file.Length / 2;
+
+            // .NET would take an advisory lock for a sharing restriction.
+            using SafeFileHandle handle =
+                File.OpenHandle(Path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+            if (!isNewestDurable)
+            {
+                // The other slot may be the only one on disk. It is not overwritten before this one is there too.
+                RandomAccess.Write(handle, found.Image, newest * size);
+                FileSync.Flush(handle, Path);
+            }
+
+            RandomAccess.Write(handle, image, (1 - newest) * size);
+            FileSync.Flush(handle, Path);
+            return true;
+        }
+        catch (IOException)
         {
             return false;
         }
-
-        int size = file.Length / 2;
-
-        // .NET would take an advisory lock for a sharing restriction.
-        using SafeFileHandle handle = File.OpenHandle(Path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
-        if (!isDurable)
-        {
-            // The other slot may be the only one on disk. It is not overwritten before this one is there too.
-            RandomAccess.Write(handle, found.Image, newest * size);
-            FileSync.Flush(handle, Path);
-        }
-
-        isDurable = false;
-        RandomAccess.Write(handle, image, (1 - newest) * size);
-        FileSync.Flush(handle, Path);
-        isDurable = true;
-        return true;
     }
 
     private static (byte[] Image, int? Slot) NewestIn(byte[] file)

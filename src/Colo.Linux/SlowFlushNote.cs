@@ -14,6 +14,8 @@ public sealed class SlowFlushNote(string path)
     private readonly Lock gate = new();
     private int slow;
 
+    public string Path => path;
+
     /// <summary>The file is empty if a flush was only slow.</summary>
     public bool HasFailed => new FileInfo(path) is { Exists: true, Length: > 0 };
 

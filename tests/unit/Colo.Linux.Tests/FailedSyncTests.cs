@@ -1,3 +1,4 @@
+using System.Globalization;
 using Colo.Blocks;
 using Colo.Testing;
 using Colo.Testing.Disks;
@@ -52,6 +53,53 @@ public sealed class FailedSyncTests : IAsyncLifetime
         await heal();
         state.Write([4]);
         new AtomicFile(path, "TERM").Read()!.Bytes.ToArray().ShouldBe([4]);
+    }
+
+    [Fact]
+    public async Task An_open_after_a_slow_flush_drops_dirty_pages_from_the_cache_too()
+    {
+        const int Pages = 1024;
+        await using ForgetfulPool ext4 = await ForgetfulPool.CreateAsync(directory.File("ext4"));
+        string path = Path.Combine(ext4.Directory, "disk");
+        await File.WriteAllBytesAsync(path, new byte[Pages * 4096]);
+        await File.WriteAllBytesAsync(directory.File("note"), []);
+
+        await using RawFile opened = RawFile.Open(path, new() { SlowFlush = new(directory.File("note")) });
+
+        // The open itself reads a few pages.
+        string cached = (await Tool.RunAsync("fincore", "--noheadings", "--output", "PAGES", path)).EnsureSuccess();
+        int.Parse(cached, CultureInfo.InvariantCulture).ShouldBeLessThan(Pages / 8);
+    }
+
+    [Fact]
+    public async Task A_sync_that_fails_in_the_open_after_a_slow_flush_is_noted_for_the_next_open()
+    {
+        string path = Path.Combine(disk.Directory, "disk");
+        await File.WriteAllBytesAsync(path, new byte[4096]);
+        await File.WriteAllBytesAsync(directory.File("note"), []);
+        SlowFlushNote note = new(directory.File("note"));
+        Func<Task> heal = await disk.FailFileFlushesAsync();
+
+        Should.Throw<IOException>(() => RawFile.Open(path, new() { SlowFlush = note })).Message.ShouldContain("opened again");
+        note.HasFailed.ShouldBeTrue();
+
+        await heal();
+        await using RawFile opened = RawFile.Open(path, new() { SlowFlush = note });
+        note.HasFailed.ShouldBeFalse();
+    }
+
+    [Fact]
+    public void A_file_with_slots_and_a_bad_block_is_replaced_only_by_a_writer_that_knows_its_content()
+    {
+        string path = Path.Combine(disk.Directory, "state");
+        AtomicFile state = new(path, "TERM", slotBytes: 4096);
+        long first = state.Write([1]);
+        disk.BreakFile(path);
+
+        Should.Throw<StateFileException>(() => new AtomicFile(path, "TERM", slotBytes: 4096).Write([2])).Error.ShouldBe(StateFileError.Io);
+        state.Write([3]);
+
+        new AtomicFile(path, "TERM").Read(minimumSequence: first + 1)!.Bytes.ToArray().ShouldBe([3]);
     }
 
     [Fact]
