@@ -22,7 +22,7 @@ public sealed partial class Replica
     public Task DeleteAsync(DeleteRequest request, CancellationToken token) => SerialAsync(
         async () =>
         {
-            bool isReadable = await IsReadableAsync();
+            bool isReadable = await IsReadableAsync(request.VolumeDeleted);
             RequireTerm(request.Volume.Term, mayRaise: true);
             if (!isReadable && !request.VolumeDeleted)
             {
@@ -124,14 +124,15 @@ public sealed partial class Replica
         await store.DisposeAsync();
     }
 
-    /// <summary>False if there is a disk whose state file is missing, damaged or unreadable.</summary>
-    private async Task<bool> IsReadableAsync()
+    /// <summary>False if there is a disk whose state file is missing or damaged.</summary>
+    /// <param name="ignoresIoError">Otherwise an I/O error is thrown. It may pass, and the copy may be the only good one.</param>
+    private async Task<bool> IsReadableAsync(bool ignoresIoError)
     {
         try
         {
             return (await metadata.GetOrLoadAsync()) is not null || !files.HasDisk;
         }
-        catch (Exception e) when (e is VolumeFaultException { Kind: VolumeFaultKind.Damaged } or IOException)
+        catch (Exception e) when (e is VolumeFaultException { Kind: VolumeFaultKind.Damaged } || (e is IOException && ignoresIoError))
         {
             return false;
         }
