@@ -177,6 +177,14 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
+    /// <summary>Shows that <see cref="DegradeAsync"/> can write its files. Changes no generation, because a failover may follow.</summary>
+    internal ValueTask PrepareDegradeAsync(IEnumerable<BlockRange> inFlight) => ChangeAsync(async () =>
+    {
+        // The record comes first. A mark would block this thread if the disk hangs.
+        await store.WriteAsync(record);
+        await (record.Attached ? MarkDoubtfulAsync(inFlight, record.Suspects) : ValueTask.CompletedTask);
+    });
+
     /// <summary>
     /// Starts the dirty map. Called after the volume record says that no secondary is in sync, and before the first degraded write is
     /// acknowledged.
@@ -192,13 +200,9 @@ public sealed class ReplicaLineage
             return;
         }
 
-        foreach (BlockRange range in inFlight)
-        {
-            map.Mark(range);
-        }
-
-        MarkExtents(record.Suspects);
-        await map.SyncAsync();
+        // Each interruption of a resync adds extents. Those that the record has no room for count as changed.
+        int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk)];
+        await MarkDoubtfulAsync(inFlight, record.Suspects.Concat(atRisk.Skip(ActivityLog.Capacity)));
         await WriteAsync(record.Begin(newGeneration()) with
         {
             Base = record.Base.IsNone ? record.Current : record.Base,
@@ -206,7 +210,7 @@ public sealed class ReplicaLineage
             ServedAlone = true,
             MayMissWrites = false,
             Suspects = [],
-            AtRisk = [.. record.AtRisk.Union(Activity.HotOrCooling()).Order()],
+            AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
             PeerLife = peerMayHaveLostWrites ? "" : record.PeerLife,
         });
     });
@@ -372,6 +376,17 @@ public sealed class ReplicaLineage
         {
             into.Set(ActivityLog.RangeOf(extent, LengthBytes));
         }
+    }
+
+    private ValueTask MarkDoubtfulAsync(IEnumerable<BlockRange> ranges, IEnumerable<int> extents)
+    {
+        foreach (BlockRange range in ranges)
+        {
+            map.Mark(range);
+        }
+
+        MarkExtents(extents);
+        return map.SyncAsync();
     }
 
     private void MarkExtents(IEnumerable<int> extents)

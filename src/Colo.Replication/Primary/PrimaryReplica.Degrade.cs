@@ -114,7 +114,12 @@ public sealed partial class PrimaryReplica
         // Writing the map may take a while, but the secondary can no longer be promoted.
         serve.ReleaseReads();
 
-        await BeginMapAsync(mayHaveLostWrites);
+        if (lineage is not null)
+        {
+            List<BlockRange> doubtful = Doubtful();
+            await StoreUntilDoneAsync(() => lineage.DegradeAsync(doubtful, mayHaveLostWrites));
+        }
+
         await DrainWriteBacksAsync();
         outOfSync.Forget();
         serve.TryChange([ServeState.Suspended], ServeState.Degraded, reason);
@@ -123,6 +128,15 @@ public sealed partial class PrimaryReplica
     private async Task<RecordOutcome> RecordStaleAsync(bool mayRecover)
     {
         await FlushBeforeStaleAsync(mayRecover);
+
+        // A primary that cannot store its lineage cannot serve alone, so the secondary must stay InSync. At the start of a term, the
+        // open has just stored it.
+        if (lineage is not null && IsRecordedInSync && serve.State == ServeState.Suspended)
+        {
+            Task prepared = StoreUntilDoneAsync(() => IsRecordedInSync ? lineage.PrepareDegradeAsync(Doubtful()) : default);
+            await Task.WhenAll(prepared, PollRecordUntilAsync(prepared));
+        }
+
         long lost = time.GetTimestamp();
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }
@@ -136,23 +150,24 @@ public sealed partial class PrimaryReplica
     private bool IsDiskResponsive(long lost) =>
         quorum.OldestLocalCall() is not { } oldest || (oldest > lost && time.GetElapsedTime(oldest) < SlowDiskCall);
 
-    /// <summary>Nothing is acknowledged before the dirty map is stored. The guest waits while that fails.</summary>
-    private async Task BeginMapAsync(bool mayHaveLostWrites)
+    /// <summary>The ranges that may be on one disk only.</summary>
+    private List<BlockRange> Doubtful()
     {
-        if (lineage is null)
-        {
-            return;
-        }
-
         List<BlockRange> doubtful = [];
         inFlight.CopyTo(doubtful);
         serve.CopyUnrecordedTo(doubtful); // Must come second, because requests move from inFlight to this list.
         doubtful.AddRange(outOfSync.LocalFailed?.SetRanges() ?? []);
+        return doubtful;
+    }
+
+    /// <summary>The guest waits while the lineage cannot be written.</summary>
+    private async Task StoreUntilDoneAsync(Func<ValueTask> store)
+    {
         while (true)
         {
             try
             {
-                await lineage.DegradeAsync(doubtful, mayHaveLostWrites);
+                await store();
                 return;
             }
             catch (IOException e)

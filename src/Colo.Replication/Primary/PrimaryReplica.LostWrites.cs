@@ -120,12 +120,7 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        Task flush = quorum.LocalCalls.WaitAsync((options.Disk ?? local).FlushAsync()).AsTask();
-        while (await Task.WhenAny(flush, Task.Delay(TakeoverPollInterval, time, tasks.Closing)) != flush && !serve.IsOver)
-        {
-            await PollRecordAsync();
-        }
-
+        await PollRecordUntilAsync(quorum.LocalCalls.WaitAsync((options.Disk ?? local).FlushAsync()).AsTask());
         if (HasFailedFlush || mayRecover)
         {
             await WaitForTakeoverAsync(serve.State);
@@ -135,6 +130,15 @@ public sealed partial class PrimaryReplica
         {
             reopenRequested.TrySetResult();
             await Task.Delay(Timeout.InfiniteTimeSpan, time, tasks.Closing);
+        }
+    }
+
+    /// <summary>Waits for a disk call that may hang. Returns early if this primary is fenced or closed.</summary>
+    private async Task PollRecordUntilAsync(Task call)
+    {
+        while (await Task.WhenAny(call, Task.Delay(TakeoverPollInterval, time, tasks.Closing)) != call && !serve.IsOver)
+        {
+            await PollRecordAsync();
         }
     }
 

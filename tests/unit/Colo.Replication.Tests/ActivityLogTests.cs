@@ -123,6 +123,23 @@ public sealed class ActivityLogTests
     }
 
     [Fact]
+    public async Task Extents_at_risk_that_the_record_has_no_room_for_are_marked_in_the_map()
+    {
+        MemoryLineageStore store = new();
+        int[] earlier = [.. Enumerable.Range(0, ActivityLog.Capacity)];
+        store.Record = new() { Current = GenerationId.New(), Base = GenerationId.New(), Attached = true, AtRisk = earlier };
+        await store.WriteActivityAsync([ActivityLog.Capacity]);
+        ReplicaLineage lineage = await ReplicaLineage.OpenAsync(store, LengthBytes, "life");
+
+        await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
+
+        ReplicaLineage found = await ReplicaLineage.OpenAsync(store.AfterPowerLoss(), LengthBytes, "next life");
+        found.Record.AtRisk.Count.ShouldBe(ActivityLog.Capacity);
+        int dropped = earlier.Append(ActivityLog.Capacity).Except(found.Record.AtRisk).ShouldHaveSingleItem();
+        found.Dirty.IsAllSet(ActivityLog.RangeOf(dropped, LengthBytes)).ShouldBeTrue();
+    }
+
+    [Fact]
     public async Task Zeroes_over_more_extents_than_the_log_holds_are_split()
     {
         await using Bench bench = await Bench.StartAsync();

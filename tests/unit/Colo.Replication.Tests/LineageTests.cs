@@ -43,9 +43,10 @@ public sealed class LineageTests
         await using LineagePair pair = await LineagePair.RunningAsync();
         pair.Link.Fault = (op, offset) => op == "write" && offset == 8192 ? BlockStatus.IoError : BlockStatus.Ok;
         List<string> order = [];
-        pair.A.Store.OnRecord = _ => order.Add($"map begun, record {pair.Arbiter.Record.SecondaryState}");
+        pair.A.Store.OnRecord = next =>
+            order.Add($"{(next.Base.IsNone ? "no map" : "map begun")}, record {pair.Arbiter.Record.SecondaryState}");
         (await pair.A.Primary.WriteAsync(8192, new byte[4096])).ShouldBe(BlockStatus.Ok);
-        order.ShouldBe(["map begun, record Stale"]);
+        order.ShouldBe(["no map, record InSync", "map begun, record Stale"]);
         pair.A.Primary.BytesOutOfSync.ShouldBe(4096);
         await pair.A.Primary.WriteAsync(16384, 4096, 0x33);
         (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(2 * 4096);

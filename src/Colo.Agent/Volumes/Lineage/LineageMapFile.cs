@@ -40,10 +40,12 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     private readonly RawFile file;
     private readonly string path;
+    private readonly long diskBytes;
     private readonly long mapBytes;
+    private Task? closing;
 
     private LineageMapFile(RawFile file, string path, long diskBytes) =>
-        (this.file, this.path, mapBytes) = (file, path, BytesOfMap(diskBytes));
+        (this.file, this.path, this.diskBytes, mapBytes) = (file, path, diskBytes, BytesOfMap(diskBytes));
 
     public long Sequence { get; private set; }
 
@@ -57,7 +59,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         LineageMapFile map = new(RawFile.Open(path, options), path, diskBytes);
         try
         {
-            if (await map.IsCurrentAsync(diskBytes))
+            if (await map.IsCurrentAsync())
             {
                 await map.AllocateSlotsAsync();
                 return map;
@@ -79,6 +81,24 @@ internal sealed class LineageMapFile : IAsyncDisposable
     /// <summary>Creates an empty file, atomically and durably. Its activity log continues after the given sequence number.</summary>
     public static Task<LineageMapFile> CreateAsync(string path, long diskBytes, long sequence, RawFileOptions? options) =>
         CreateAsync(path, diskBytes, sequence, [], bits: null, options);
+
+    /// <summary>
+    /// Replaces this file with a new one in which every grain is marked, and opens that. This object fails all calls from the rename on,
+    /// also if a later step fails.
+    /// </summary>
+    public async Task<LineageMapFile> ReplaceAsync(IReadOnlyList<int> extents, RawFileOptions? options)
+    {
+        byte[] bits = new byte[mapBytes];
+        bits.AsSpan().Fill(byte.MaxValue);
+
+        // Without the options, because an open deletes the note of a failed flush. The note must stay until the rename is durable.
+        LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, bits, options: null, beforeRename: () => Close());
+        await made.DisposeAsync();
+        LineageMapFile opened =
+            await OpenAsync(path, diskBytes, options?.SlowFlush is { } note ? options with { SlowFlush = new(note.Path) } : options);
+        opened.Sequence = made.Sequence;
+        return opened;
+    }
 
     /// <summary>Rejects the map of another volume, which would make a resync copy the wrong blocks.</summary>
     public async Task ClaimAsync(string uid)
@@ -146,7 +166,10 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     public async Task SyncAsync() => Require(await file.FlushAsync(), "syncing the map");
 
-    public ValueTask DisposeAsync() => file.DisposeAsync();
+    public ValueTask DisposeAsync() => new(Close());
+
+    /// <summary>New calls fail at once. The task waits for the running ones.</summary>
+    private Task Close() => closing ??= file.DisposeAsync().AsTask();
 
     private static long BytesOfMap(long diskBytes) => DirtyBitmap.StoredBytesFor(diskBytes, grainBytes: 4096);
 
@@ -165,7 +188,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     /// <summary>Validates the header. Returns false for version 1, which is recognized by its length and empty header.</summary>
-    private async Task<bool> IsCurrentAsync(long diskBytes)
+    private async Task<bool> IsCurrentAsync()
     {
         byte[] header = new byte[HeaderChecksumAt + sizeof(uint)];
         if (file.LengthBytes >= MapAt)
@@ -200,7 +223,8 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     private static async Task<LineageMapFile> CreateAsync(
-        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits, RawFileOptions? options)
+        string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits, RawFileOptions? options,
+        Action? beforeRename = null)
     {
         string unfinished = path + ".new";
         File.Delete(unfinished);
@@ -213,12 +237,14 @@ internal sealed class LineageMapFile : IAsyncDisposable
             await made.WriteActivityAsync(extents);
             made.WriteWholeMap(bits);
             await made.SyncAsync();
+            beforeRename?.Invoke();
             Directories.Rename(unfinished, path);
             return made;
         }
         catch
         {
             await made.DisposeAsync();
+            File.Delete(unfinished);
             throw;
         }
     }

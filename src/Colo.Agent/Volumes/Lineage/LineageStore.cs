@@ -9,6 +9,10 @@ namespace Colo.Agent.Volumes;
 /// Owns the three lineage files: lineage.state (generation IDs), lineage.map (activity log and bitmap) and lineage.seen (their rollback
 /// guard).
 /// </summary>
+/// <remarks>
+/// After an I/O error in lineage.map, the store replaces the file and repeats the call. The new file marks every grain, so it covers
+/// whatever the old one lost. The caller's bitmap in memory stays exact until the replica is reopened.
+/// </remarks>
 public sealed class LineageStore : IReplicaLineageFiles
 {
     private const string RecordName = "lineage.state";
@@ -19,15 +23,25 @@ public sealed class LineageStore : IReplicaLineageFiles
     private const int SlotBytes = 32 << 10;
 
     private readonly AtomicFile state;
-    private readonly LineageMapFile map;
     private readonly LineageRollbackGuard guard;
+    private readonly RawFileOptions? mapOptions;
     private readonly Lock gate = new();
+
+    /// <summary>Serializes the writes of the activity log, the replacement of the map and the close.</summary>
+    private readonly SemaphoreSlim mapGate = new(1);
+    private volatile LineageMapFile map;
+    private volatile LineageMapFile? failedMap;
+    private Task closingFormerMaps = Task.CompletedTask;
     private long writes;
 
-    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard) =>
-        (this.state, this.map, this.guard) = (state, map, guard);
+    /// <summary>The stored activity log. Null before it is read and after the close. The map cannot be replaced then.</summary>
+    private IReadOnlyList<int>? activity;
 
-    public BlockStatus FlushFailure => map.FlushFailure;
+    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, RawFileOptions? mapOptions) =>
+        (this.state, this.map, this.guard, this.mapOptions) = (state, map, guard, mapOptions);
+
+    /// <summary>A failed flush counts only if a new file did not help.</summary>
+    public BlockStatus FlushFailure => failedMap is { } failed && failed == map ? failed.FlushFailure : BlockStatus.Ok;
 
     public int DamagedSectors => map.DamagedSectors;
 
@@ -59,7 +73,7 @@ public sealed class LineageStore : IReplicaLineageFiles
                 : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
 
             await (uid.Length > 0 ? map.ClaimAsync(uid) : Task.CompletedTask);
-            return new(state, map, guard);
+            return new(state, map, guard, mapOptions);
         }
         catch
         {
@@ -77,8 +91,7 @@ public sealed class LineageStore : IReplicaLineageFiles
         await map.ReadActivityAsync();
         return written < known ? $"{state.Path} is at write {written}, and had been at {known}"
             : map.Sequence < seen.Activity
-                ? $"the activity log of {Path.Combine(Path.GetDirectoryName(state.Path)!, MapName)} is at write {map.Sequence}, "
-                    + $"and had been at {seen.Activity}"
+                ? $"the activity log of {MapPath} is at write {map.Sequence}, and had been at {seen.Activity}"
             : null;
     }
 
@@ -107,27 +120,107 @@ public sealed class LineageStore : IReplicaLineageFiles
         UpdateGuard(record.Writes);
     }
 
-    public async ValueTask<IReadOnlyList<int>> ReadActivityAsync() => await map.ReadActivityAsync();
+    public async ValueTask<IReadOnlyList<int>> ReadActivityAsync() => activity = await map.ReadActivityAsync();
 
     public async ValueTask WriteActivityAsync(IReadOnlyList<int> extents)
     {
-        await map.WriteActivityAsync(extents);
+        await UseMapAsync(async used =>
+        {
+            await mapGate.WaitAsync();
+            try
+            {
+                await used.WriteActivityAsync(extents);
+                activity = extents;
+            }
+            finally
+            {
+                mapGate.Release();
+            }
+        });
         UpdateGuard();
     }
 
-    public async ValueTask ReadMapAsync(long offsetBytes, Memory<byte> destination) => await map.ReadMapAsync(offsetBytes, destination);
+    public async ValueTask ReadMapAsync(long offsetBytes, Memory<byte> destination) =>
+        await UseMapAsync(used => used.ReadMapAsync(offsetBytes, destination));
 
-    public void WriteMap(long offsetBytes, ReadOnlySpan<byte> source) => map.WriteMap(offsetBytes, source);
+    public void WriteMap(long offsetBytes, ReadOnlySpan<byte> source)
+    {
+        LineageMapFile used = map;
+        try
+        {
+            used.WriteMap(offsetBytes, source);
+        }
+        catch (StateFileException) when (activity is not null)
+        {
+            // The new file has these bits set.
+            Task.Run(() => RepeatOnNewMapAsync(used, _ => Task.CompletedTask)).GetAwaiter().GetResult();
+        }
+    }
 
-    public async ValueTask SyncMapAsync() => await map.SyncAsync();
+    public async ValueTask SyncMapAsync() => await UseMapAsync(used => used.SyncAsync());
 
     public Task FlushRollbackGuardAsync() => guard.FlushAsync();
 
     public async ValueTask DisposeAsync()
     {
+        await mapGate.WaitAsync();
+        activity = null;
+        Task closing = Task.WhenAll(closingFormerMaps, map.DisposeAsync().AsTask());
+        mapGate.Release();
         await guard.DisposeAsync();
-        await map.DisposeAsync();
+        await closing;
     }
+
+    private async Task UseMapAsync(Func<LineageMapFile, Task> call)
+    {
+        LineageMapFile used = map;
+        try
+        {
+            await call(used);
+        }
+        catch (StateFileException) when (activity is not null)
+        {
+            await Task.Run(() => RepeatOnNewMapAsync(used, call));
+        }
+    }
+
+    private async Task RepeatOnNewMapAsync(LineageMapFile used, Func<LineageMapFile, Task> call)
+    {
+        try
+        {
+            used = await ReplaceMapAsync(used);
+            await call(used);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            failedMap = used;
+            throw e as StateFileException ?? new(StateFileError.Io, MapPath, $"cannot be written or replaced: {e.Message}", e);
+        }
+    }
+
+    private async Task<LineageMapFile> ReplaceMapAsync(LineageMapFile failed)
+    {
+        await mapGate.WaitAsync();
+        try
+        {
+            if (map == failed && activity is { } extents)
+            {
+                map = await failed.ReplaceAsync(extents, mapOptions);
+
+                // Not awaited here, because WriteMap may be blocking a worker of the old file.
+                closingFormerMaps = Task.WhenAll(closingFormerMaps, failed.DisposeAsync().AsTask());
+                return map;
+            }
+
+            return map != failed ? map : throw new IOException("the file is closed");
+        }
+        finally
+        {
+            mapGate.Release();
+        }
+    }
+
+    private string MapPath => Path.Combine(Path.GetDirectoryName(state.Path)!, MapName);
 
     /// <summary>Passes the durable counts to the guard. Takes the lock, because the record and the log are written concurrently.</summary>
     private void UpdateGuard(long? written = null)

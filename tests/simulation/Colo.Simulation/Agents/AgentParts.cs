@@ -118,9 +118,9 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
             Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);
         if (expected.SecondaryState == SecondaryState.InSync && next.SecondaryState == SecondaryState.Stale
             && World.Arbiter.Record is { SecondaryState: SecondaryState.InSync } // An edited InSync must be reverted.
-            && (isSilent || Machine.Disk is { Hangs: true, ProbeResponds: false }))
+            && (isSilent || Machine.Disk is { Hangs: true, ProbeResponds: false } or { LineageFails: true }))
         {
-            World.Violated(new("8 the only copy that can serve stays InSync", $"{Node}'s disk hangs, and it records {next}"));
+            World.Violated(new("8 the only copy that can serve stays InSync", $"{Node} cannot serve alone, and records {next}"));
         }
     }
 }

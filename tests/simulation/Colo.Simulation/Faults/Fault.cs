@@ -75,6 +75,9 @@ internal enum FaultKind
     /// <summary>A degraded primary cannot sync its dirty map when it shuts down.</summary>
     MapFailsAtStop,
 
+    /// <summary>The primary cannot write its lineage, and then loses its connection to the secondary.</summary>
+    LineageFails,
+
     /// <summary>The primary's disk fails both reads and writes while the secondary is out of date and attached.</summary>
     DiskFailsDuringResync,
 

@@ -27,6 +27,7 @@ internal sealed partial class Injector
             FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
             FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
+            FaultKind.LineageFails => FailLineage(primary, secondary),
             _ => FailMapAtStop(primary, secondary, guest),
         };
     }
@@ -103,6 +104,13 @@ internal sealed partial class Injector
             power.StartAgent(primary);
         });
         return () => (primary.AnnouncementDelay, primary.BeforeRemoteFlush) = (TimeSpan.Zero, null);
+    }
+
+    private Action FailLineage(Machine primary, Machine secondary)
+    {
+        primary.Disk.LineageFails = true;
+        world.Network.Break(primary.Node, secondary.Node);
+        return () => primary.Disk.LineageFails = false;
     }
 
     private Action FailMapAtStop(Machine primary, Machine secondary, Guest guest)

@@ -286,7 +286,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.WritebackFails when world.Arbiter.Record is { } written:
                 return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
-                or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.ResyncOutlastsLog
+                or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));
             case FaultKind.ReadsFail:

@@ -20,7 +20,7 @@ internal static class Schedule
         FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
-        FaultKind.ResyncOutlastsLog,
+        FaultKind.ResyncOutlastsLog, FaultKind.LineageFails,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -93,6 +93,7 @@ internal static class Schedule
         Add("interrupted recopies", 0.15, FaultKind.RecopyInterrupted, length * 0.6, (1, 3));
         Add("edits", 0.2, FaultKind.RecordEdited, length, (0, 0));
         Add("long resyncs", 0.1, FaultKind.ResyncOutlastsLog, length * 0.3, (30, 32));
+        Add("failed lineages", 0.15, FaultKind.LineageFails, length * 0.4, (1, 45));
         return faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

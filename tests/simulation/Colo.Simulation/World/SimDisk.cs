@@ -20,6 +20,9 @@ internal sealed class DiskFaults
 
     public bool MapSyncFails { get; set; }
 
+    /// <summary>No lineage file can be written or replaced. The other files work.</summary>
+    public bool LineageFails { get; set; }
+
     /// <summary>The pool's probe and the state files still respond while the disk hangs.</summary>
     public bool ProbeResponds { get; set; }
 
@@ -41,7 +44,7 @@ internal sealed class DiskFaults
     public void Clear()
     {
         (ReadFails, WriteFails, FlushFails, IsFull, Slowness, Hangs) = (0, 0, 0, 0, TimeSpan.Zero, false);
-        (HasFailedFlush, ProbeResponds, MapSyncFails) = (false, false, false);
+        (HasFailedFlush, ProbeResponds, MapSyncFails, LineageFails) = (false, false, false, false);
     }
 }
 

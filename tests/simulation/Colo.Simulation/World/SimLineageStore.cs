@@ -79,7 +79,8 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
             throw new ProcessKilledException();
         }
 
-        if (dice.Chance(parts.Machine.Disk.FlushFails * 0.5) || dice.Chance(parts.Machine.Disk.IsFull * 0.1))
+        if (parts.Machine.Disk.LineageFails
+            || dice.Chance(parts.Machine.Disk.FlushFails * 0.5) || dice.Chance(parts.Machine.Disk.IsFull * 0.1))
         {
             throw new IOException("the lineage cannot be written");
         }
