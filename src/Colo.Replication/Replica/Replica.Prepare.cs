@@ -173,7 +173,12 @@ public sealed partial class Replica
     {
         if (sameTerm)
         {
-            await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec), Released = false });
+            // A promotion that lost its checkpoint before the commit began has not changed the disk. So LatestWrite is still possible.
+            StoredReplica known = metadata.Current;
+            bool mayChoose = known.NeedsBuffers && files.Buffers(known.Spec).Read().Phase == EpochPhase.Viewless;
+            ReplicaSpec merged = MergeSpec(known, spec);
+            merged = mayChoose ? merged with { RecoveryPoint = spec.RecoveryPoint } : merged;
+            await metadata.UpdateAsync(s => s with { Spec = merged, Released = false });
             return;
         }
 

@@ -148,6 +148,34 @@ public class FailedFlushTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x12, "0", "4k");
     }
 
+    [Fact]
+    public async Task A_promotion_that_loses_its_checkpoint_at_the_last_flush_can_still_serve_the_latest_write()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        const string uid = "late";
+        PrepareRequest onDisk = Request(uid, 1, Role.Secondary, RecoveryPoint.LastCheckpoint);
+        onDisk.Buffer.Medium = BufferMedium.Disk;
+        pair.CreateRecord(uid);
+        await pair.B.Client.PrepareAsync(onDisk);
+        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary, RecoveryPoint.LastCheckpoint));
+        await StartAndAttachAsync(pair, uid, wait: true);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.A.KillAsync();
+        long term = pair.RecordTakeover(uid);
+
+        string state = Path.Combine(pair.DiskOfB!.Below, uid, "replica.state");
+        Action heal = pair.DiskOfB.FailFlushesOf("hidden-", () => File.ReadAllText(state).Contains("\"promoting\": true"));
+        StopRequest promote = new() { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LastCheckpoint };
+        await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.StopAsync(promote));
+        heal();
+
+        RpcException refused = await Should.ThrowAsync<RpcException>(
+            async () => await pair.B.Client.PrepareAsync(Request(uid, term, Role.Primary, RecoveryPoint.LastCheckpoint)));
+        refused.Status.Detail.ShouldContain("only LatestWrite is available");
+        await pair.B.Client.PrepareAsync(Request(uid, term, Role.Primary, RecoveryPoint.LatestWrite));
+        await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x11, "0", "64k");
+    }
+
     [Theory]
     [InlineData("rm")]
     [InlineData("truncate --size=1M")]
