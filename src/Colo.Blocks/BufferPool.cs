@@ -209,6 +209,9 @@ public sealed class PooledBuffer : IMemoryOwner<byte>
 
     internal int SizeClass { get; }
 
+    /// <summary>Released with the buffer. See <see cref="BufferShare"/>.</summary>
+    internal SemaphoreSlim? Share { get; set; }
+
     public void Dispose()
     {
         if (Interlocked.Exchange(ref rented, 0) == 0)
@@ -216,7 +219,10 @@ public sealed class PooledBuffer : IMemoryOwner<byte>
             throw new InvalidOperationException("a buffer was disposed twice");
         }
 
+        SemaphoreSlim? share = Share;
+        Share = null;
         pool.Return(this);
+        share?.Release();
     }
 
     internal void MarkRented(int lengthBytes)

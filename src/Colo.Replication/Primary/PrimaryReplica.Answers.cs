@@ -137,7 +137,7 @@ public sealed partial class PrimaryReplica
         for (long offset = range.Offset; offset < range.End; offset += PieceBytes)
         {
             BlockRange piece = BlockRange.FromTo(offset, Math.Min(offset + PieceBytes, range.End));
-            using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, CancellationToken.None);
+            using PooledBuffer buffer = await revertMemory.RentAsync((int)piece.Length);
             if (await local.ReadAsync(offset, buffer.Memory) is not BlockStatus.Ok and var read)
             {
                 // This marks the range for the next resync. It must not be read from the secondary, whose content may be out of date.

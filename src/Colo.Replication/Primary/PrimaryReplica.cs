@@ -31,6 +31,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Serializes attach, checkpoint and stop.</summary>
     private readonly SemaphoreSlim calls = new(1);
 
+    private readonly BufferShare revertMemory = new(BufferPool.Shared);
     private readonly OwnedTasks tasks = new();
     private readonly ErrorLatch errors;
     private readonly OutOfSyncRegions outOfSync;

@@ -9,6 +9,8 @@ namespace Colo.Replication;
 /// </summary>
 internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
 {
+    private readonly BufferShare memory = new(BufferPool.Shared);
+
     private enum Layer
     {
         Active,
@@ -130,7 +132,7 @@ internal sealed class ActiveDisk(IBlockDevice disk, ErrorLatch errors)
         CheckpointBuffers buffers, BlockRange piece, ReadOnlyMemory<byte> data, RequestFlags flags, bool zeroes)
     {
         BlockRange grain = piece.ExpandTo(buffers.Written.GrainBytes, buffers.Written.LengthBytes);
-        using PooledBuffer whole = BufferPool.Shared.TryRent((int)grain.Length) ?? await BufferPool.Shared.RentAsync((int)grain.Length);
+        using PooledBuffer whole = await memory.RentAsync((int)grain.Length);
         BlockStatus status = await ReadAsync(buffers, grain.Offset, whole.Memory);
         if (status != BlockStatus.Ok)
         {

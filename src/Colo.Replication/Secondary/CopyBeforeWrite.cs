@@ -12,6 +12,8 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
     /// <summary>The largest single copy. A 1 MiB request needs one read and one write.</summary>
     private const int MaxRunBytes = 1 << 20;
 
+    private readonly BufferShare memory = new(BufferPool.Shared);
+
     /// <returns>Ok if the hidden disk has all grains of the range. Overflow if the buffer is at its limit. NoSpace if its medium is full.
     /// Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -75,7 +77,7 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<long> CopyRunAsync(CheckpointBuffers buffers, BlockRange run)
     {
-        using PooledBuffer old = BufferPool.Shared.TryRent((int)run.Length) ?? await BufferPool.Shared.RentAsync((int)run.Length);
+        using PooledBuffer old = await memory.RentAsync((int)run.Length);
         BlockStatus status = await disk.ReadAsync(run.Offset, old.Memory);
         if (status != BlockStatus.Ok)
         {

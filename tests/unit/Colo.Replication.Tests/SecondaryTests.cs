@@ -22,6 +22,24 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task Copies_that_wait_for_a_hung_disk_hold_a_bounded_number_of_buffers()
+    {
+        const int Writes = 100;
+        await using Pair pair = await RunningAsync(lengthBytes: Writes << 16);
+        TaskCompletionSource hung = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        int reads = 0;
+        pair.SecondaryDisk.Gate = (op, _) => op == "read" && Interlocked.Increment(ref reads) > 0 ? hung.Task : Task.CompletedTask;
+        ReplicationTarget target = pair.Secondary.OpenTarget(One);
+
+        Task<BlockStatus>[] writes = [.. Enumerable.Range(0, Writes).Select(i => target.WriteAsync(i << 16, new byte[4096]).AsTask())];
+        int waiting = Volatile.Read(ref reads);
+        hung.SetResult();
+
+        waiting.ShouldBeInRange(1, 32);
+        (await Task.WhenAll(writes)).ShouldAllBe(status => status == BlockStatus.Ok);
+    }
+
+    [Fact]
     public async Task Nothing_is_served_before_the_promotion()
     {
         await using Pair pair = await RunningAsync();
