@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
@@ -12,13 +13,15 @@ public sealed class NbdServer : IAsyncDisposable
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan StopCheckInterval = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>How often the file of a unix socket is checked. A guest that reconnects tries for much longer.</summary>
+    private static readonly TimeSpan SocketFileCheckInterval = TimeSpan.FromSeconds(1);
+
     private readonly NbdServerOptions options;
     private readonly INbdExportProvider exports;
     private readonly ILogger logger;
     private readonly ConnectionLog log;
     private readonly TimeProvider time;
     private readonly ConcurrentDictionary<long, NbdConnection> connections = new();
-    private readonly List<Socket> listeners = [];
     private readonly List<Thread> acceptThreads = [];
     private readonly CancellationTokenSource stopping = new();
     private bool started;
@@ -35,7 +38,7 @@ public sealed class NbdServer : IAsyncDisposable
     }
 
     /// <summary>The bound addresses, in the order of <see cref="NbdServerOptions.Listeners"/>.</summary>
-    public IReadOnlyList<EndPoint> Endpoints => listeners.Select(socket => socket.LocalEndPoint!).ToList();
+    public IReadOnlyList<EndPoint> Endpoints { get; private set; } = [];
 
     /// <summary>Includes unfinished handshakes.</summary>
     public int ConnectionCount => connections.Count;
@@ -49,6 +52,7 @@ public sealed class NbdServer : IAsyncDisposable
         }
 
         started = true;
+        List<Socket> listeners = [];
         try
         {
             foreach (NbdListener listener in options.Listeners)
@@ -58,14 +62,15 @@ public sealed class NbdServer : IAsyncDisposable
         }
         catch
         {
-            CloseListeners();
+            listeners.ForEach(socket => socket.Dispose());
             throw;
         }
 
-        foreach (Socket socket in listeners)
+        Endpoints = [.. listeners.Select(socket => socket.LocalEndPoint!)];
+        foreach ((NbdListener listener, Socket socket) in options.Listeners.Zip(listeners))
         {
             NbdServerLog.Listening(logger, socket.LocalEndPoint);
-            Thread accepting = new(() => AcceptConnections(socket)) { IsBackground = true, Name = "nbd-accept" };
+            Thread accepting = new(() => Listen(listener, socket)) { IsBackground = true, Name = "nbd-accept" };
             acceptThreads.Add(accepting);
             accepting.Start();
         }
@@ -87,8 +92,6 @@ public sealed class NbdServer : IAsyncDisposable
         {
             accepting.Join();
         }
-
-        CloseListeners();
 
         List<NbdConnection> stopped = [.. connections.Values];
         foreach (NbdConnection connection in stopped)
@@ -129,12 +132,61 @@ public sealed class NbdServer : IAsyncDisposable
         stopping.Dispose();
     }
 
-    /// <summary>Runs on a dedicated thread, so that a busy thread pool cannot delay clients.</summary>
-    private void AcceptConnections(Socket listener)
+    /// <summary>Runs on a dedicated thread, so that a busy thread pool cannot delay clients. Owns the socket.</summary>
+    private void Listen(NbdListener listener, Socket first)
+    {
+        for (Socket? socket = first; socket is not null; socket = ListenAgain(listener))
+        {
+            // Closing a unix socket deletes its path, so it must come before the next bind.
+            using (socket)
+            {
+                AcceptConnections(socket, (listener as NbdListener.Unix)?.Path);
+            }
+        }
+    }
+
+    /// <summary>Recreates a unix socket whose file was deleted. Returns null when the server stops.</summary>
+    private Socket? ListenAgain(NbdListener listener)
+    {
+        for (bool isFirst = true; !stopping.IsCancellationRequested; isFirst = false)
+        {
+            try
+            {
+                Socket socket = ListenerSockets.Open(listener);
+                NbdServerLog.SocketRecreated(logger, socket.LocalEndPoint);
+                return socket;
+            }
+            catch (Exception e) when (e is IOException or SocketException or UnauthorizedAccessException)
+            {
+                if (isFirst)
+                {
+                    NbdServerLog.SocketNotRecreated(logger, e.Message);
+                }
+
+                stopping.Token.WaitHandle.WaitOne(SocketFileCheckInterval);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns when the server stops or the socket's file is missing.</summary>
+    private void AcceptConnections(Socket listener, string? path)
     {
         listener.Blocking = false;
+        long checkedAt = Stopwatch.GetTimestamp();
         while (!stopping.IsCancellationRequested)
         {
+            if (path is not null && Stopwatch.GetElapsedTime(checkedAt) >= SocketFileCheckInterval)
+            {
+                if (!File.Exists(path))
+                {
+                    return;
+                }
+
+                checkedAt = Stopwatch.GetTimestamp();
+            }
+
             try
             {
                 if (listener.Poll(StopCheckInterval, SelectMode.SelectRead))
@@ -198,12 +250,4 @@ public sealed class NbdServer : IAsyncDisposable
     }
 
     private void Ended(NbdConnection connection) => connections.TryRemove(connection.Id, out _);
-
-    private void CloseListeners()
-    {
-        foreach (Socket socket in listeners)
-        {
-            socket.Dispose();
-        }
-    }
 }

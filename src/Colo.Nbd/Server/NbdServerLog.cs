@@ -22,6 +22,12 @@ internal static partial class NbdServerLog
         2004, LogLevel.Warning, "NBD connection from {Peer} replaced an unfinished handshake. Limit per address: {Limit}" + Suppressed)]
     public static partial void HandshakeReplaced(ILogger logger, NbdPeer peer, int limit, long unlogged);
 
+    [LoggerMessage(2005, LogLevel.Warning, "NBD server recreated its socket {EndPoint}, which was deleted")]
+    public static partial void SocketRecreated(ILogger logger, EndPoint? endPoint);
+
+    [LoggerMessage(2006, LogLevel.Error, "NBD server cannot recreate its deleted socket and keeps retrying: {Reason}")]
+    public static partial void SocketNotRecreated(ILogger logger, string reason);
+
     [LoggerMessage(2010, LogLevel.Debug, "NBD connection {Id} from {Peer}: {Option} refused with {Reply}: {Reason}")]
     public static partial void OptionRefused(ILogger logger, long id, NbdPeer peer, NbdOption option, NbdOptionReply reply, string reason);
 

@@ -28,6 +28,16 @@ public sealed class GuestSocketTests : IDisposable
     }
 
     [Fact]
+    public async Task A_deleted_socket_is_recreated_with_its_group()
+    {
+        await using AgentUnderTest a = await AgentUnderTest.StartAsync(
+            "a", root, Path.Combine(root, "arb"), "--guest-socket-group", $"{Qemu}");
+        await PrepareAsync(a);
+        File.Delete(Socket(a));
+        await Eventually.TrueAsync(async () => (await OpenAsAsync(Qemu, a)).ExitCode == 0, "the guest opens its disk again");
+    }
+
+    [Fact]
     public async Task By_default_only_root_may_connect_and_the_mode_option_allows_others()
     {
         await using AgentUnderTest a = await AgentUnderTest.StartAsync("a", root, Path.Combine(root, "arb"));
