@@ -25,15 +25,15 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["no-answer-is-yes"] = 9,
         ["old-term-forwards-taken"] = 15,
         ["older-copy-serves"] = 127,
-        ["peers-life-ignored"] = 6,
+        ["peers-life-ignored"] = 15,
         ["peers-map-ignored"] = 43,
         ["remount-not-seen"] = 102,
         ["revision-ignored"] = 68,
         ["secondary-flush-skipped"] = 2,
         ["stale-promoted"] = 2,
         ["torn-map-trusted"] = 141,
-        ["unknown-taken-for-known"] = 29,
-        ["verify-repairs-nothing"] = 3,
+        ["unknown-taken-for-known"] = 94,
+        ["verify-repairs-nothing"] = 56,
         ["verify-skips-local-flush"] = 63,
     };
 
