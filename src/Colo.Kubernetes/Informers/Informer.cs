@@ -175,9 +175,9 @@ public sealed class Informer<T>
         }
 
         log.InformerFailed(type.Plural, e.Kind, e.Message);
-        if (e.Kind != ApiErrorKind.Unreachable && ++refusals >= RefusalsBeforeRelist)
+        if (e.Kind == ApiErrorKind.Unreachable || ++refusals >= RefusalsBeforeRelist)
         {
-            // The server may have been restored from a backup. It would then never accept our newer version.
+            // The server may have been restored from a backup. It then rejects our newer version, or waits silently until it reaches it.
             refusals = 0;
             version = null;
         }

@@ -72,7 +72,7 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task An_idle_watch_resumes_from_its_last_version()
+    public async Task An_idle_watch_is_reopened_and_misses_nothing()
     {
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(direct);
@@ -92,7 +92,43 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
         forwarder.Heal();
         await Eventually.TrueAsync(() => following.Changes.Contains("+comes"), "what happened meanwhile arrives");
         following.Changes.ShouldBe(["+goes", "-goes", "+comes"]);
-        following.Informer.Requests.Lists.ShouldBe(1, "a watch that goes on from its version needs no list");
+    }
+
+    [Fact]
+    public async Task A_watch_that_the_server_ended_resumes_without_a_list()
+    {
+        string ns = await kube.NewNamespaceAsync();
+        await using ApiProxy proxy = new(direct) { Interfere = url => IsWatch(url) ? ProxyAnswer.Empty : null };
+        using k8s.Kubernetes client = Cluster.Connect(kube.Server, proxy.Address);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, new InformerOptions { Namespace = ns });
+        await Eventually.TrueAsync(() => following.Informer.Requests.Watches >= 2, "a watch has ended");
+
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "one");
+        proxy.Interfere = _ => null;
+
+        await Eventually.TrueAsync(() => following.Changes.Contains("+one"), "the next watch delivers it");
+        following.Informer.Requests.Lists.ShouldBe(1);
+    }
+
+    [Fact]
+    public async Task A_server_that_was_unreachable_is_listed_again_because_it_may_have_been_restored()
+    {
+        // A restored server sends nothing to a watch from a version that it has not reached.
+        string ns = await kube.NewNamespaceAsync();
+        await using ApiProxy proxy = new(direct) { Interfere = url => IsWatch(url) ? ProxyAnswer.Empty : null };
+        await using Forwarder forwarder = new(proxy.Address);
+        using k8s.Kubernetes client = Cluster.Connect(kube.Server, new UriBuilder(proxy.Address) { Port = forwarder.Address.Port }.Uri);
+        await using Following<V1ConfigMap> following = new(client, Cluster.ConfigMapType, Impatient with { Namespace = ns });
+        await following.Informer.Synced;
+
+        forwarder.Cut();
+        (int lists, int watches) = following.Informer.Requests;
+        await CreateAsync(Cluster.ConfigMaps(direct), ns, "restored");
+        await Eventually.TrueAsync(
+            () => following.Informer.Requests is var now && now.Lists + now.Watches > lists + watches + 1, "a request has failed");
+        forwarder.Heal();
+
+        await Eventually.TrueAsync(() => following.Changes.Contains("+restored"), "a list finds it");
     }
 
     [Fact]
@@ -124,7 +160,6 @@ public sealed class InformerFaultTests(KubeApiServerFixture kube) : IDisposable
 
         // HTTP/2 sends every request over the existing connection. Without pings, TCP would retry for minutes.
         await Eventually.TrueAsync(() => following.Changes.Contains("+one"), "the informer finds a new connection");
-        following.Informer.Requests.Lists.ShouldBe(1);
     }
 
     [Fact]
