@@ -265,7 +265,7 @@ internal sealed class NbdConnection
         NbdSessionCounters counters = export.Metrics.Attach();
         IClientDevice? client = (export.Device as IMultiClientDevice)?.OpenClient();
         negotiated = client is null ? negotiated : negotiated with { Device = client };
-        using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, Abort);
+        using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, export.Memory, Abort);
         this.replies = replies;
         TransmissionSession current = new(negotiated, replies, counters, logger, options, DetectsDisconnectLate ? Entry : null)
         {

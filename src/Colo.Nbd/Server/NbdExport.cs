@@ -103,6 +103,8 @@ public sealed class NbdExport
     /// <summary>A logical clock. Each connection draws a number when it enters, and another at its first change.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
+    internal ExportMemory Memory { get; } = new();
+
     internal bool IsClosed
     {
         get

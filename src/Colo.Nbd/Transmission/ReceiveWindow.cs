@@ -12,9 +12,9 @@ internal sealed class ReceiveWindow
     private int receiveLimit;
     private int bufferWanted;
 
-    public ReceiveWindow(int standardBytes, long maxBytes)
+    public ReceiveWindow(int standardBytes, long maxBytes, ExportMemory memory)
     {
-        buffers = new ReceiveBufferPool(standardBytes, maxBytes);
+        buffers = new ReceiveBufferPool(standardBytes, maxBytes, memory);
         Buffer = buffers.Rent(standardBytes);
         receiveLimit = Buffer.Capacity;
     }
@@ -129,7 +129,8 @@ internal sealed class ReceiveBuffer
     }
 }
 
-internal sealed class ReceiveBufferPool(int standardBytes, long maxBytes)
+/// <summary>Limits the total size of one connection's receive buffers.</summary>
+internal sealed class ReceiveBufferPool(int standardBytes, long maxBytes, ExportMemory memory)
 {
     private long rentedBytes;
 
@@ -140,9 +141,13 @@ internal sealed class ReceiveBufferPool(int standardBytes, long maxBytes)
     /// <summary>Check <see cref="CanRent"/> first. Only the session's thread may rent.</summary>
     public ReceiveBuffer Rent(int capacityBytes)
     {
-        Interlocked.Add(ref rentedBytes, capacityBytes);
+        memory.Take(AboveStandard(Interlocked.Add(ref rentedBytes, capacityBytes), capacityBytes));
         return new ReceiveBuffer(this, capacityBytes);
     }
 
-    public void Returned(int capacityBytes) => Interlocked.Add(ref rentedBytes, -capacityBytes);
+    public void Returned(int capacityBytes) =>
+        memory.Release(AboveStandard(Interlocked.Add(ref rentedBytes, -capacityBytes) + capacityBytes, capacityBytes));
+
+    /// <summary>The part of a buffer that the export counts. The total includes the buffer.</summary>
+    private long AboveStandard(long totalBytes, int capacityBytes) => Math.Clamp(totalBytes - standardBytes, 0, capacityBytes);
 }

@@ -22,6 +22,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     private readonly Stream stream;
     private readonly INonBlockingSend? nonBlocking;
     private readonly Action failed;
+    private readonly ExportMemory memory;
     private readonly Lock gate = new();
     private readonly AutoResetEvent handedOver = new(false);
     private readonly ManualResetEventSlim idle = new(true);
@@ -30,15 +31,18 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     private List<SendSegment> outgoing = [];
     private int outgoingIndex;
     private int probeBytesSent;
-    private SendChunk current = new(ChunkBytes);
+    private SendChunk current;
     private Thread? sender;
     private long unsentBytes;
     private bool sending;
     private volatile bool broken;
     private volatile bool disposed;
 
-    public ReplyQueue(Stream stream, ReplyFormat format, Action failed)
+    public ReplyQueue(Stream stream, ReplyFormat format, ExportMemory memory, Action failed)
     {
+        this.memory = memory;
+        current = new SendChunk(ChunkBytes, memory);
+        memory.Release(ChunkBytes); // the export does not count one chunk per connection
         this.stream = stream;
         this.failed = failed;
         nonBlocking = stream as INonBlockingSend;
@@ -168,6 +172,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             BreakLocked();
             current.Release();
+            memory.Take(ChunkBytes);
         }
 
         handedOver.Dispose();
@@ -183,13 +188,13 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (lengthBytes > ChunkBytes)
             {
-                SendChunk own = new(lengthBytes); // its one reference is the reservation's
+                SendChunk own = new(lengthBytes, memory); // its one reference is the reservation's
                 own.Tail = lengthBytes;
                 return new(own, 0, lengthBytes);
             }
 
             current.Release();
-            current = new SendChunk(ChunkBytes);
+            current = new SendChunk(ChunkBytes, memory);
         }
 
         ReplyReservation reservation = new(current, current.Tail, lengthBytes);
@@ -322,7 +327,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
 
             if (joined is null || joined.Capacity - joined.Tail < segment.Length)
             {
-                joined = new SendChunk(ChunkBytes); // its one reference is the joined segment's
+                joined = new SendChunk(ChunkBytes, memory); // its one reference is the joined segment's
                 outgoing[kept++] = new(joined, 0, 0);
             }
 
@@ -405,12 +410,22 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
     }
 }
 
-/// <summary>The queue, each reservation and each unsent segment hold a reference, counted under the queue's lock.</summary>
-internal sealed class SendChunk(int capacityBytes)
+/// <summary>
+/// A buffer for replies. The queue, each reservation and each unsent segment hold a reference, counted under the queue's lock.
+/// </summary>
+internal sealed class SendChunk
 {
-    public byte[] Array { get; } = ArrayPool<byte>.Shared.Rent(capacityBytes);
+    private readonly ExportMemory memory;
 
-    public int Capacity { get; } = capacityBytes;
+    public SendChunk(int capacityBytes, ExportMemory memory)
+    {
+        (Array, Capacity, this.memory) = (ArrayPool<byte>.Shared.Rent(capacityBytes), capacityBytes, memory);
+        memory.Take(capacityBytes);
+    }
+
+    public byte[] Array { get; }
+
+    public int Capacity { get; }
 
     public int Tail { get; set; }
 
@@ -421,6 +436,7 @@ internal sealed class SendChunk(int capacityBytes)
         if (--References == 0)
         {
             ArrayPool<byte>.Shared.Return(Array);
+            memory.Release(Capacity);
         }
     }
 }

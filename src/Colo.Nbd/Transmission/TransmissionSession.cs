@@ -53,6 +53,10 @@ internal sealed partial class TransmissionSession
     private bool barrier;
     private int pending;
     private long pendingBytes;
+
+    /// <summary>Taken from the export for the next request, which is large, until it starts.</summary>
+    private long admittedBytes;
+    private bool waitsForMemory;
     private readonly NbdExport? shared;
     private long aliveSince;
     private long probeRequiredBy;
@@ -84,7 +88,7 @@ internal sealed partial class TransmissionSession
         maxRequests = options.MaxRequestsInFlight;
         maxBytes = options.MaxBytesInFlight;
         threads = options.Threads;
-        window = new ReceiveWindow(options.ReceiveBufferBytes, maxBytes);
+        window = new ReceiveWindow(options.ReceiveBufferBytes, maxBytes, export.Memory);
         replies.Drained = Signal;
     }
 
@@ -173,13 +177,22 @@ internal sealed partial class TransmissionSession
         return PumpResult.Closed;
     }
 
-    public void WaitUntilUnblocked() => WaitWhile(() => !closed && IsBlocked());
+    /// <summary>Call after <see cref="PumpResult.Blocked"/>.</summary>
+    public void WaitUntilUnblocked()
+    {
+        // Every other reason ends with a request or a reply of this connection.
+        Action? wake = waitsForMemory ? Signal : null;
+        export.Memory.Available += wake;
+        WaitWhile(() => !closed && IsBlocked());
+        export.Memory.Available -= wake;
+    }
 
     /// <summary>Waits for all pending requests and releases the buffer. This must be the last call.</summary>
     public void WaitUntilIdle()
     {
         WaitWhile(() => Volatile.Read(ref pending) > 0);
         window.Buffer.Release();
+        EndAdmission();
     }
 
     public bool HasPending => Volatile.Read(ref pending) > 0;
@@ -218,10 +231,11 @@ internal sealed partial class TransmissionSession
     }
 
     private bool HasCapacity() =>
-        Volatile.Read(ref pending) < maxRequests && Interlocked.Read(ref pendingBytes) + replies.UnsentBytes < maxBytes;
+        Volatile.Read(ref pending) < maxRequests && Interlocked.Read(ref pendingBytes) + replies.UnsentBytes < maxBytes
+        && (!export.Memory.IsFull || (!HasPending && replies.UnsentBytes == 0));
 
     private bool IsBlocked() =>
-        (barrier && Volatile.Read(ref pending) > 0) || !HasCapacity() || window.IsBlocked;
+        (barrier && Volatile.Read(ref pending) > 0) || !HasCapacity() || window.IsBlocked || (waitsForMemory && export.Memory.IsFull);
 
     /// <summary>Returns false if the request must wait. The next Pump parses it again.</summary>
     private bool TryServe(in RequestHeader request, ref long now, out PumpResult blockedBy)
@@ -245,6 +259,12 @@ internal sealed partial class TransmissionSession
             }
         }
 
+        if (request is { Length: > ExportMemory.SmallRequestBytes, Command: NbdCommand.Read or NbdCommand.Write } && !TryAdmit(request))
+        {
+            blockedBy = PumpResult.Blocked;
+            return false;
+        }
+
         int wholeBytes = headerBytes + (int)payloadBytes;
         if (window.Buffer.Available < wholeBytes)
         {
@@ -266,7 +286,25 @@ internal sealed partial class TransmissionSession
         }
 
         Serve(request, wholeBytes, ref now);
+        EndAdmission();
         return true;
+    }
+
+    /// <summary>An admission lasts until the request starts, because a request must start after each liveness probe.</summary>
+    private bool TryAdmit(in RequestHeader request)
+    {
+        waitsForMemory = admittedBytes == 0 && !export.Memory.TryTake((long)request.Length);
+        admittedBytes = waitsForMemory ? 0 : (long)request.Length;
+        return !waitsForMemory;
+    }
+
+    private void EndAdmission()
+    {
+        if (admittedBytes > 0)
+        {
+            export.Memory.Release(admittedBytes);
+            admittedBytes = 0;
+        }
     }
 
     /// <summary>Discards the payload first, so that the client gets no reply while it is still sending.</summary>

@@ -161,6 +161,63 @@ public sealed class LimitTests : IDisposable
         honest.ReadDisk(0, 512).Length.ShouldBe(512);
     }
 
+    [Theory]
+    [InlineData(false, 16 << 20, 1)]
+    [InlineData(true, 16 << 20, 1)]
+    [InlineData(false, 1 << 20, 32)]
+    public async Task The_connections_of_one_export_share_a_memory_limit(bool writes, int requestBytes, int perConnection)
+    {
+        const int connections = 16;
+        const long limitBytes = 128 << 20;
+        RecordingDisk disk = new(requestBytes);
+        TaskCompletionSource hung = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using NbdServer server = new(Tcp(new()), new NbdExportTable(new("", disk), new("other", new RecordingDisk(requestBytes))));
+        await server.StartAsync();
+        byte[]? payload = writes ? new byte[requestBytes] : null;
+        RawClient[] opened = [.. Enumerable.Range(0, connections).Select(_ => Open(server, Attacker))];
+
+        // The first changes and the liveness probes after them would wait for the hung requests.
+        foreach (RawClient client in opened.Concat(opened))
+        {
+            client.Request(NbdCommand.Write, 0, 0, 512, payload: new byte[512]);
+            client.ReadChunk(0);
+        }
+
+        disk.Calls.Clear();
+        disk.Inner.Gate = (operation, _) => operation == "flush" ? Task.CompletedTask : hung.Task;
+        Task[] guests = [.. opened.Select(client =>
+            Task.Factory.StartNew(() => Run(client), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default))];
+
+        // The round trips of the other export give the server time to start more requests than it should.
+        await Eventually.TrueAsync(() => StartedBytes() >= limitBytes / 2, "the requests hang in the disk");
+        RawClient other = Connect(server, Honest).Greet().Go("other");
+        for (int i = 0; i < 8; i++)
+        {
+            other.ReadDisk(0, requestBytes).Length.ShouldBe(requestBytes);
+        }
+
+        long started = StartedBytes();
+        hung.SetResult();
+        await Task.WhenAll(guests);
+        started.ShouldBeLessThanOrEqualTo(limitBytes + (connections << 20));
+        StartedBytes().ShouldBe((long)connections * perConnection * requestBytes);
+
+        long StartedBytes() => disk.Calls.Sum(call => call.Length);
+
+        void Run(RawClient client)
+        {
+            for (int i = 0; i < perConnection; i++)
+            {
+                client.Request(writes ? NbdCommand.Write : NbdCommand.Read, (ulong)i, 0, (ulong)requestBytes, payload: payload);
+            }
+
+            for (int i = 0; i < perConnection; i++)
+            {
+                client.ReadChunk(writes ? 0 : requestBytes);
+            }
+        }
+    }
+
     [Fact]
     public async Task A_client_with_unread_replies_is_disconnected_when_another_one_connects()
     {

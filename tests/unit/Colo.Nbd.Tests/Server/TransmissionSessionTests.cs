@@ -113,7 +113,7 @@ public sealed class TransmissionSessionTests
         {
             ReplyFormat format = extended ? ReplyFormat.Extended : ReplyFormat.Structured;
             NbdExport export = new(string.Empty, device);
-            replies = new(stream, format, () => throw new InvalidOperationException("the stream never fails"));
+            replies = new(stream, format, export.Memory, () => throw new InvalidOperationException("the stream never fails"));
             session = new(new(stream, export, format), replies, export.Metrics.Attach(), NullLogger.Instance, new());
             session.Pump().ShouldBe(PumpResult.NeedBytes);
         }
