@@ -218,10 +218,26 @@ public static class VolumePlanner
         string reason = $"{diagnosis.Verdict.Reason}; no failover: "
             + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand)
                 .Reason;
+        if (MayResyncFromFailingPool(input.Record!, diagnosis.Primary, diagnosis.Secondary))
+        {
+            return Act(VolumeState.PrimaryLost, $"{reason}. A resync of {diagnosis.Secondary!.Node} is being tried",
+                Connect(input.Record!, diagnosis.Primary, startSecondary: diagnosis.Secondary.State == ReplicaState.Prepared));
+        }
+
         return Reopen(input, diagnosis) is [var first, .. var others]
             ? Act(VolumeState.PrimaryLost, reason, first) with { IfRefused = others }
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
+
+    /// <summary>
+    /// A secondary that gets in sync can take over. Nothing is overwritten unless the primary can still write its lineage. No copy is
+    /// created or changes its role, because a forced failover may need it as it is.
+    /// </summary>
+    private static bool MayResyncFromFailingPool(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) =>
+        record.SecondaryState != SecondaryState.InSync && primary.IsPrimaryOf(record.Term)
+        && primary is { PoolFailingFor: not null, State: ReplicaState.Prepared or ReplicaState.Degraded }
+        && secondary is { PoolFailingFor: null, State: ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running }
+        && secondary.IsSecondaryOf(record.Term);
 
     private static VolumeAction[] Promotion(VolumeInput input, ObservedReplica primary) =>
         [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, input.Record!.Term, PromotionPoint(input, primary))];

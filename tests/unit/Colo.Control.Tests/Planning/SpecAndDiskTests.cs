@@ -120,6 +120,20 @@ public sealed class SpecAndDiskTests
     }
 
     [Fact]
+    public void A_primary_that_serves_although_its_pool_fails_the_probe_resyncs_its_secondary()
+    {
+        ObservedReplica failing =
+            Given.Primary(stage: ReplicaState.Degraded) with { PoolFailingFor = TimeSpan.FromSeconds(9), PoolFault = "EIO" };
+        VolumeRecord alone = Given.Record(SecondaryState.Stale);
+
+        VolumePlan plan = Given.Plan(alone, failing, Given.Secondary(stage: ReplicaState.Prepared));
+
+        plan.Actions.ShouldBe([new VolumeAction.StartSecondary("node-b", 7), new VolumeAction.AttachSecondary("node-a", 7, "node-b")]);
+        plan.Phase.ShouldBe(VolumePhase.Faulted);
+        Given.Plan(alone, failing, Given.Secondary(term: 6)).Actions.ShouldBeEmpty("a forced failover may need that copy as it is");
+    }
+
+    [Fact]
     public void A_faulted_primary_without_a_successor_is_opened_again_once_its_pool_is_well()
     {
         ObservedReplica faulted = Given.Primary(stage: ReplicaState.Faulted) with { Error = "a flush failed" };
