@@ -88,11 +88,8 @@ internal sealed class LineageMapFile : IAsyncDisposable
     /// </summary>
     public async Task<LineageMapFile> ReplaceAsync(IReadOnlyList<int> extents, RawFileOptions? options)
     {
-        byte[] bits = new byte[mapBytes];
-        bits.AsSpan().Fill(byte.MaxValue);
-
         // Without the options, because an open deletes the note of a failed flush. The note must stay until the rename is durable.
-        LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, bits, options: null, beforeRename: () => Close());
+        LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, bits: null, options: null, replaced: this);
         await made.DisposeAsync();
         LineageMapFile opened =
             await OpenAsync(path, diskBytes, options?.SlowFlush is { } note ? options with { SlowFlush = new(note.Path) } : options);
@@ -224,7 +221,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
 
     private static async Task<LineageMapFile> CreateAsync(
         string path, long diskBytes, long sequence, IReadOnlyList<int> extents, byte[]? bits, RawFileOptions? options,
-        Action? beforeRename = null)
+        LineageMapFile? replaced = null)
     {
         string unfinished = path + ".new";
         File.Delete(unfinished);
@@ -235,9 +232,9 @@ internal sealed class LineageMapFile : IAsyncDisposable
             made.Require(await made.file.WriteAsync(0, Header(diskBytes)), "writing its header");
             await made.AllocateSlotsAsync();
             await made.WriteActivityAsync(extents);
-            made.WriteWholeMap(bits);
+            made.WriteWholeMap(bits, fill: replaced is null ? byte.MinValue : byte.MaxValue);
             await made.SyncAsync();
-            beforeRename?.Invoke();
+            _ = replaced?.Close();
             Directories.Rename(unfinished, path);
             return made;
         }
@@ -250,13 +247,14 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     /// <summary>Writes every sector, even if no bit is set (null), so that a degraded primary can mark writes in a full pool.</summary>
-    private void WriteWholeMap(byte[]? bits)
+    private void WriteWholeMap(byte[]? bits, byte fill)
     {
-        byte[] zeroes = new byte[SectorsPerTransfer * UnitBytes];
-        for (long at = 0; at < mapBytes; at += zeroes.Length)
+        byte[] filled = new byte[SectorsPerTransfer * UnitBytes];
+        Array.Fill(filled, fill);
+        for (long at = 0; at < mapBytes; at += filled.Length)
         {
-            int length = (int)Math.Min(zeroes.Length, mapBytes - at);
-            WriteMap(at, bits is null ? zeroes.AsSpan(0, length) : bits.AsSpan((int)at, length));
+            int length = (int)Math.Min(filled.Length, mapBytes - at);
+            WriteMap(at, bits is null ? filled.AsSpan(0, length) : bits.AsSpan((int)at, length));
         }
     }
 
