@@ -36,7 +36,7 @@ public static class Directories
     public static void Delete(string path)
     {
         string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        if (Directory.Exists(full))
+        if (Paths.Exists(full))
         {
             Directory.Delete(full, recursive: true);
             RequireSync(Path.GetDirectoryName(full)!);
@@ -46,7 +46,7 @@ public static class Directories
     public static void DeleteFile(string path)
     {
         string full = Path.GetFullPath(path);
-        if (File.Exists(full))
+        if (Paths.Exists(full))
         {
             File.Delete(full);
             RequireSync(Path.GetDirectoryName(full)!);

@@ -164,7 +164,7 @@ public sealed class ReplicaRegistry(
         {
             try
             {
-                return await FileThread.RunAsync(() => Directory.Exists(directory)
+                return await FileThread.RunAsync(() => Paths.Exists(directory)
                     ? Directory.EnumerateDirectories(directory).Where(ReplicaFiles.IsReplica)
                         .Select(path => Path.GetFileName(path)).ToArray()
                     : []);

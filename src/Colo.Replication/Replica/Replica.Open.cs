@@ -103,7 +103,7 @@ public sealed partial class Replica
     {
         await CloseLineageAsync();
         StoredReplica known = metadata.Current;
-        IReplicaLineageFiles store = await files.OpenLineageAsync(known.Spec.SizeBytes);
+        IReplicaLineageFiles store = await files.OpenLineageAsync(known.Spec.SizeBytes, known.HasLostMap);
         try
         {
             string? oldCopy = known.LineageWrites is { } writes ? await store.FindOldCopyAsync(writes) : null;

@@ -197,8 +197,19 @@ public sealed class LineageFilesTests : IDisposable
         await MakeAsync(store => store.WriteActivityAsync([1]));
         File.Delete(MapPath);
         LineageStore.HasLostMap(directory.Path).ShouldBeTrue();
-        await using LineageStore store = await OpenAsync();
+        await using LineageStore store = await LineageStore.OpenAsync(directory.Path, DiskBytes, isMapLost: true);
         (await store.FindOldCopyAsync(0)).ShouldBeNull("its record is the newest, and it is known that the map is none");
+    }
+
+    [Fact]
+    public async Task A_map_that_disappears_unnoticed_is_not_replaced_by_an_empty_one()
+    {
+        await MakeAsync(store => store.WriteActivityAsync([1]));
+        File.Delete(MapPath);
+
+        (await Should.ThrowAsync<StateFileException>(OpenAsync)).Error.ShouldBe(StateFileError.Io);
+
+        File.Exists(MapPath).ShouldBeFalse();
     }
 
     [Fact]

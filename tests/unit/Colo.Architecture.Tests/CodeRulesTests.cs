@@ -36,6 +36,11 @@ public sealed partial class CodeRulesTests
     public void No_call_of_NET_syncs_a_file() =>
         Lines(Path.Combine(Repository.Root, "src"), SilentSync()).ShouldBeEmpty();
 
+    /// <summary>.NET's calls return false after an I/O error. Use Paths.Exists of Colo.Linux.</summary>
+    [Fact]
+    public void No_file_of_a_replica_counts_as_missing_after_an_error() =>
+        Lines(Folder("Colo.Agent/Volumes"), SilentExists()).ShouldBeEmpty();
+
     [Theory, MemberData(nameof(ProjectsWithoutAClock))]
     public void Time_comes_from_the_TimeProvider_that_was_handed_in(string project) =>
         Lines(Folder(project), Clock()).ShouldBeEmpty();
@@ -73,6 +78,8 @@ public sealed partial class CodeRulesTests
         SilentSync().IsMatch("file.Flush(flushToDisk: true);").ShouldBeTrue();
         SilentSync().IsMatch("file.Flush(true);").ShouldBeTrue();
         SilentSync().IsMatch("file.Flush();").ShouldBeFalse();
+        SilentExists().IsMatch("names.Where(File.Exists)").ShouldBeTrue();
+        SilentExists().IsMatch("Paths.Exists(path)").ShouldBeFalse();
         VagueName().IsMatch("VolumeManager").ShouldBeTrue();
         VagueName().IsMatch("StringHelpers").ShouldBeTrue();
         VagueName().IsMatch("Quorum").ShouldBeFalse();
@@ -96,6 +103,9 @@ public sealed partial class CodeRulesTests
 
     [GeneratedRegex(@"\bFlushToDisk\b|\bflushToDisk:|\.Flush\(\s*true\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex SilentSync();
+
+    [GeneratedRegex(@"\b(File|Directory|Path)\.Exists\b", RegexOptions.ExplicitCapture, 1000)]
+    private static partial Regex SilentExists();
 
     [GeneratedRegex(@"\bStopwatch\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex Watch();

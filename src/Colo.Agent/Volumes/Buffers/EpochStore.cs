@@ -56,14 +56,14 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Called with true if the buffers may still grow. That includes idle ones, which cannot change their medium.</summary>
     public Action<bool>? InUse { get; init; }
 
-    public static bool IsIn(string directory) => File.Exists(Path.Combine(directory, RecordName));
+    public static bool IsIn(string directory) => Paths.Exists(Path.Combine(directory, RecordName));
 
     public ValueTask<EpochRecord> ReadAsync() => new(Read());
 
     public async ValueTask<EpochOverlays?> OpenAsync(long epoch)
     {
         RemoveAllBut(epoch);
-        if (!File.Exists(HiddenPath(epoch)) || !File.Exists(ActivePath(epoch)))
+        if (!Paths.Exists(HiddenPath(epoch)) || !Paths.Exists(ActivePath(epoch)))
         {
             return null;
         }
@@ -179,7 +179,7 @@ public sealed class EpochStore : IBufferStore
             return;
         }
 
-        string cause = !File.Exists(path) ? "is gone" : FileIdentity.Of(path).Name != made ? "is another file than the one in use" : "";
+        string cause = !Paths.Exists(path) ? "is gone" : FileIdentity.Of(path).Name != made ? "is another file than the one in use" : "";
         if (cause.Length > 0)
         {
             throw new FileNotFoundException(
@@ -211,7 +211,7 @@ public sealed class EpochStore : IBufferStore
 
     private void RemoveAllBut(long epoch)
     {
-        foreach (string path in Directory.Exists(directory) ? Directory.EnumerateFiles(directory, "*.qcow2*").ToArray() : [])
+        foreach (string path in Paths.Exists(directory) ? Directory.EnumerateFiles(directory, "*.qcow2*").ToArray() : [])
         {
             if (path != HiddenPath(epoch) && path != ActivePath(epoch))
             {

@@ -22,8 +22,7 @@ internal static class DiskIdentityCheck
 
     public static async Task RequireAsync(ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
     {
-        // HasDisk is also false after an I/O error. The listing throws then, so the copy is not taken for damaged.
-        if (!paths.HasDisk && !Directory.EnumerateFiles(paths.Directory).Contains(paths.Disk, StringComparer.Ordinal))
+        if (!paths.HasDisk)
         {
             throw new VolumeFaultException(VolumeFaultKind.Damaged, $"{paths.Disk} does not exist");
         }
@@ -44,7 +43,7 @@ internal static class DiskIdentityCheck
     {
         StoredReplica known = metadata.Current;
         string accept = Path.Combine(paths.Directory, AcceptFileName);
-        if (!File.Exists(accept) || File.ReadAllText(accept).Trim() != known.Spec.Uid)
+        if (!Paths.Exists(accept) || File.ReadAllText(accept).Trim() != known.Spec.Uid)
         {
             throw new VolumeFaultException(
                 VolumeFaultKind.Damaged,
@@ -86,7 +85,7 @@ internal static class DiskIdentityCheck
 
     /// <summary>A user may also accept a disk that passes these checks, because the record names newer data than it has.</summary>
     private static string? OlderCopyAccepted(ReplicaFiles paths) =>
-        File.Exists(Path.Combine(paths.Directory, AcceptFileName))
+        Paths.Exists(Path.Combine(paths.Directory, AcceptFileName))
             ? $"was accepted in {AcceptFileName}, which does not contain the volume's uid"
             : null;
 

@@ -43,8 +43,19 @@ public sealed class ReplicaFiles : IReplicaFiles
     private IReadOnlyList<string> GuardPaths =>
         [Path.Combine(Buffer(BufferMedium.Memory), GuardFileName), Path.Combine(Directory, GuardFileName)];
 
-    public static bool IsReplica(string directory) =>
-        File.Exists(Path.Combine(directory, StateFileName)) || File.Exists(Path.Combine(directory, DiskFileName));
+    /// <summary>Also true after an I/O error. The replica then reports it, and the rest of the pool is not affected.</summary>
+    public static bool IsReplica(string directory)
+    {
+        try
+        {
+            return Paths.Exists(Path.Combine(directory, StateFileName)) || Paths.Exists(Path.Combine(directory, DiskFileName));
+        }
+        catch (IOException e)
+        {
+            // A directory that the agent may not enter, such as lost+found, belongs to another program.
+            return e.InnerException is not UnauthorizedAccessException;
+        }
+    }
 
     public string GuestSocket => SocketOf(options, uid, Role.Primary);
 
@@ -58,7 +69,7 @@ public sealed class ReplicaFiles : IReplicaFiles
             ? Path.Combine(Directory, BufferDirectoryName)
             : Path.Combine(AgentDirectories.Memory(options), uid);
 
-    public bool HasDisk => File.Exists(Disk);
+    public bool HasDisk => Paths.Exists(Disk);
 
     public IReplicaStateFile OpenState() => new StoredReplicaFile(State, GuardPaths);
 
@@ -86,7 +97,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     {
         bool wasMarked = CacheMark.IsSet(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
-            && (last.Clean || (wasMarked && !File.Exists(SlowFlush) && !File.Exists(SlowMapFlush)));
+            && (last.Clean || (wasMarked && !Paths.Exists(SlowFlush) && !Paths.Exists(SlowMapFlush)));
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
     }
 
@@ -145,8 +156,8 @@ public sealed class ReplicaFiles : IReplicaFiles
         }
     }
 
-    public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>
-        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid);
+    public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
+        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid, isMapLost);
 
     public string SetAside()
     {

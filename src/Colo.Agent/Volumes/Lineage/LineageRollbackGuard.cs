@@ -38,7 +38,7 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
     /// <exception cref="StateFileException">The file is torn or of a newer version.</exception>
     public static async Task<LineageRollbackGuard> OpenAsync(string path)
     {
-        if (File.Exists(path) && new FileInfo(path).Length == 0)
+        if (Paths.Exists(path) && new FileInfo(path).Length == 0)
         {
             // A crash interrupted its creation.
             File.Delete(path);
@@ -46,7 +46,7 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
 
         RawFileOptions options = new() { MaxWorkers = 1 };
         LineageRollbackGuard guard =
-            new(File.Exists(path) ? RawFile.Open(path, options) : RawFile.Create(path, 2 * SlotBytes, options: options));
+            new(Paths.Exists(path) ? RawFile.Open(path, options) : RawFile.Create(path, 2 * SlotBytes, options: options));
         try
         {
             await guard.ReadAsync(path);

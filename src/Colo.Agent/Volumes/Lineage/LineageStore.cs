@@ -46,12 +46,17 @@ public sealed class LineageStore : IReplicaLineageFiles
     public int DamagedSectors => map.DamagedSectors;
 
     public static bool HasLostMap(string directory) =>
-        File.Exists(Path.Combine(directory, RecordName)) && !File.Exists(Path.Combine(directory, MapName));
+        Paths.Exists(Path.Combine(directory, RecordName)) && !Paths.Exists(Path.Combine(directory, MapName));
 
     public static IEnumerable<string> FilesIn(string directory) =>
-        new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(File.Exists);
+        new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(Paths.Exists);
 
-    public static async Task<LineageStore> OpenAsync(string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "")
+    /// <summary>
+    /// An empty map says that no block differs. So a missing map is replaced only with <paramref name="isMapLost"/>, which says that the
+    /// caller has stored the loss and discards the history.
+    /// </summary>
+    public static async Task<LineageStore> OpenAsync(
+        string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "", bool isMapLost = false)
     {
         string path = Path.Combine(directory, MapName);
 
@@ -68,9 +73,9 @@ public sealed class LineageStore : IReplicaLineageFiles
                 File.Delete(path);
             }
 
-            map = File.Exists(path)
-                ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
-                : await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions);
+            map = Paths.Exists(path) ? await LineageMapFile.OpenAsync(path, diskBytes, mapOptions)
+                : isMapLost || !hasRecord ? await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions)
+                : throw new StateFileException(StateFileError.Io, path, "disappeared while the replica was being opened");
 
             await (uid.Length > 0 ? map.ClaimAsync(uid) : Task.CompletedTask);
             return new(state, map, guard, mapOptions);

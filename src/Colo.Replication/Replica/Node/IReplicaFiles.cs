@@ -56,7 +56,8 @@ public interface IReplicaFiles
 
     IBufferStore Buffers(ReplicaSpec spec);
 
-    Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes);
+    /// <summary>Fails if the map is missing, unless <paramref name="isMapLost"/> says that the caller knows it.</summary>
+    Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost);
 
     /// <summary>Moves the files of a closed replica away, so that a new one can be created. They are kept for a while.</summary>
     /// <returns>Their new directory.</returns>

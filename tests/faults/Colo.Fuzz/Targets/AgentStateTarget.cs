@@ -157,7 +157,7 @@ internal sealed class AgentStateTarget : IFuzzTarget
             await file.WriteAsync(map.AsMemory(0, (int)Math.Min(room, map.Length)));
         }
 
-        await using LineageStore store = await LineageStore.OpenAsync(Replica, DiskBytes);
+        await using LineageStore store = await LineageStore.OpenAsync(Replica, DiskBytes, isMapLost: true);
         LineageRecord record = await store.ReadAsync();
         await store.FindOldCopyAsync(0);
         await store.ReadMapAsync(0, new byte[DiskBytes / 4096 / 8]);

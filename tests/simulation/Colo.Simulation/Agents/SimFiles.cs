@@ -84,7 +84,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
                 parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife,
                 parts.Profile.DiskBytes, parts.World.DiskDice(Machine)), parts);
 
-    public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes) =>
+    public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
         Task.FromResult<IReplicaLineageFiles>(new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts)));
 
     /// <summary>The simulation never uses these files again, so it drops them.</summary>
