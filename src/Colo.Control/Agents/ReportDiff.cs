@@ -13,7 +13,7 @@ internal static class ReportDiff
         || before.HoldsOlder != now.HoldsOlder || before.Content != now.Content || before.Generation != now.Generation
         || !Equals(before.Endpoints, now.Endpoints) || before.RecordRevision != now.RecordRevision || before.SizeBytes != now.SizeBytes
         || before.SettingsHash != now.SettingsHash || (before.Resync is null) != (now.Resync is null)
-        || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State
+        || before.Opening != now.Opening || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State
         || (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0);
 
     public static bool Differs(NodeStatus before, NodeStatus now) =>

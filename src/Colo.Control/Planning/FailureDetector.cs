@@ -56,7 +56,9 @@ public static class FailureDetector
         {
             return mayHoldData && primary.State == ReplicaState.Absent && primary.MissingFor >= MissingReplicaTimeout
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} answers, but its replica is missing (is its pool mounted?)")
-                : primary.State == ReplicaState.Faulted
+                : primary is { IsOpening: true, PoolFailingFor: null }
+                ? new(PrimaryHealth.Suspect, heartbeatTimeout, $"{primary.Node} is still opening its replica")
+                : primary is { State: ReplicaState.Faulted, IsOpening: false }
                 ? new(PrimaryHealth.Faulted, default, $"{primary.Node} cannot serve: {primary.Error ?? "its replica is faulted"}")
                 : EvaluateDisk(primary, heartbeatTimeout);
         }

@@ -22,6 +22,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public ReplicaState State { get; init; }
 
+    /// <summary>The state is Faulted only because the agent has just started and is still opening the replica.</summary>
+    public bool IsOpening { get; init; }
+
     public long Term { get; init; }
 
     /// <summary>The highest term that the replica has seen; 0: not reported.</summary>
@@ -136,6 +139,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     {
         Role = Choice.Known(status.Role, Role.None),
         State = Choice.Known(status.State, ReplicaState.Absent),
+        IsOpening = status.Opening,
         Term = status.Term,
         HighestTerm = status.HighestTerm,
         RecordId = status.RecordId,

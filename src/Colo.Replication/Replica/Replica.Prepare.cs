@@ -242,6 +242,7 @@ public sealed partial class Replica
     {
         // The status shows this fault while the disk hangs.
         fault = $"{files.Disk} has not answered since the agent started";
+        Volatile.Write(ref openingSince, environment.Time.GetTimestamp());
         try
         {
             StoredReplica found = await metadata.LoadAsync()
@@ -264,5 +265,7 @@ public sealed partial class Replica
             // No failure of one replica may keep the agent from opening the others.
             SetFault(e.Message);
         }
+
+        Volatile.Write(ref openingSince, NotOpening);
     }
 }

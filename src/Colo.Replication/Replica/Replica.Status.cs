@@ -6,6 +6,12 @@ namespace Colo.Replication;
 // These members run without the gate.
 public sealed partial class Replica
 {
+    /// <summary>An open needs a dozen syncs in a row on a disk that may be busy. After this time the disk counts as hung.</summary>
+    private static readonly TimeSpan OpenTimeout = TimeSpan.FromSeconds(30);
+    private const long NotOpening = long.MinValue;
+
+    private long openingSince = NotOpening;
+
     public VolumeStatus Status()
     {
         VolumeStatus status = new()
@@ -26,6 +32,8 @@ public sealed partial class Replica
         if (fault is not null)
         {
             status.State = ReplicaState.Faulted;
+            status.Opening = Volatile.Read(ref openingSince) is not NotOpening and var since
+                && environment.Time.GetElapsedTime(since) < OpenTimeout;
             DescribeContent(status);
         }
         else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)

@@ -120,6 +120,17 @@ public sealed class SpecAndDiskTests
     }
 
     [Fact]
+    public void A_primary_that_is_still_opening_its_replica_is_replaced_only_if_its_pool_fails()
+    {
+        ObservedReplica opening = Given.Primary() with { State = ReplicaState.Faulted, IsOpening = true };
+        VolumeState StateOf(ObservedReplica primary) => Given.Plan(Given.Record(), primary, Given.Secondary()).State;
+
+        StateOf(opening).ShouldBe(VolumeState.PrimarySuspect);
+        StateOf(opening with { PoolFailingFor = TimeSpan.FromSeconds(3) }).ShouldBe(VolumeState.TakingOver);
+        StateOf(opening with { IsOpening = false }).ShouldBe(VolumeState.TakingOver);
+    }
+
+    [Fact]
     public void A_primary_that_serves_although_its_pool_fails_the_probe_resyncs_its_secondary()
     {
         ObservedReplica failing =
