@@ -88,6 +88,10 @@ agent:
   # The agent runs as root (it owns the disks in the pools) without any capability.
   securityContext: {}             # merged over the default
 
+# The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
+csi:
+  enabled: true
+
 serviceAccounts:
   operator: {name: "", annotations: {}}
   agent: {name: "", annotations: {}}

@@ -16,18 +16,19 @@ public sealed class DependencyTests
         ["Colo.Qcow2"] = ["Colo.Blocks", "Colo.Linux"],
         ["Colo.Replication"] = ["Colo.Contracts", "Colo.Blocks", "Colo.Linux"],
         ["Colo.Contracts"] = ["Colo.Linux"],
+        ["Colo.Csi"] = [],
         ["Colo.Hosting"] = ["Colo.Contracts"],
         ["Colo.Agent"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Qcow2", "Colo.Replication"],
         ["Colo.Control"] = ["Colo.Contracts"],
         ["Colo.Kubernetes"] = [],
         ["Colo.Cli"] = ["Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Linux"],
-        ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes"],
+        ["Colo.Operator"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Csi"],
     };
 
     /// <summary>These projects receive their dependencies. Only executables compose them.</summary>
     private static readonly string[] Libraries =
         ["Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Fuse", "Colo.Qcow2", "Colo.Replication", "Colo.Contracts", "Colo.Control",
-            "Colo.Kubernetes"];
+            "Colo.Kubernetes", "Colo.Csi"];
 
     public static TheoryData<string> AllProjects => [.. Repository.Projects.Keys.Order(StringComparer.Ordinal)];
 

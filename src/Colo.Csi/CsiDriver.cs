@@ -1,0 +1,9 @@
+namespace Colo.Csi;
+
+public static class CsiDriver
+{
+    public const string Name = "csi.colo.dev";
+
+    /// <summary>The kubelet sets this label on each node that runs the driver. Its value is the node's name.</summary>
+    public const string TopologyKey = Name + "/node";
+}
