@@ -31,8 +31,8 @@ public sealed record ReplicatedVolumeStatus
     public SecondaryState SecondaryState { get; init; } = SecondaryState.None;
 
     /// <summary>
-    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized and the
-    /// fields whose names start with "record". It increases with each change of the record.
+    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized,
+    /// consumers and the fields whose names start with "record". It increases with each change of the record.
     /// </summary>
     public long? RecordRevision { get; init; }
 
@@ -46,6 +46,9 @@ public sealed record ReplicatedVolumeStatus
     /// Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
     /// </summary>
     public string? RecordContent { get; init; }
+
+    /// <summary>The nodes that may use the volume as a block device. Absent if there are none.</summary>
+    public IReadOnlyList<VolumeConsumer>? Consumers { get; init; }
 
     /// <summary>Size of the disk. Absent until the disk is created.</summary>
     public ByteQuantity? Size { get; init; }

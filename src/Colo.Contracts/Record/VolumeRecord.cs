@@ -9,13 +9,16 @@ namespace Colo.Contracts;
 /// </summary>
 public sealed record VolumeRecord
 {
+    /// <summary>A live migration needs the volume on two nodes.</summary>
+    public const int MaxConsumers = 2;
+
     /// <summary>An ID is a GUID of 32 hexadecimal digits. The bound leaves room for another format.</summary>
     internal const int MaxRecordIdLength = 64;
 
     [JsonConstructor]
     public VolumeRecord(
         string uid, long term, string primary, string secondary, SecondaryState secondaryState, long revision = 0,
-        string recordId = "", bool initialized = false, string content = "")
+        string recordId = "", bool initialized = false, string content = "", IReadOnlyList<VolumeConsumer>? consumers = null)
     {
         VolumeRecordFile.ValidateUid(uid);
         ArgumentOutOfRangeException.ThrowIfLessThan(term, 1);
@@ -49,6 +52,8 @@ public sealed record VolumeRecord
         RecordId = recordId;
         Initialized = initialized;
         Content = content;
+        Consumers = consumers ?? [];
+        RequireCompatible(Consumers);
     }
 
     public string Uid { get; }
@@ -84,6 +89,9 @@ public sealed record VolumeRecord
     /// </summary>
     public string Content { get; init; }
 
+    /// <summary>The nodes that may use the volume through a front, oldest grant first. Only the control plane changes them.</summary>
+    public IReadOnlyList<VolumeConsumer> Consumers { get; init => field = new ConsumerList(value); }
+
     /// <summary>
     /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
     /// was in sync implies it.
@@ -93,17 +101,45 @@ public sealed record VolumeRecord
 
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 
+    public VolumeConsumer? ConsumerOn(string node) => Consumers.FirstOrDefault(consumer => consumer.Node == node);
+
     /// <param name="successor">The new primary. It is the current secondary, unless a user forces an older replica into service.</param>
     /// <param name="former">
     /// State of the former primary. It may stay InSync, because the new primary records Stale before it acknowledges an unreplicated
     /// write.
     /// </param>
     /// <param name="isForced">A user accepts an older replica.</param>
-    public VolumeRecord TakenOver(string successor, SecondaryState former, bool isForced = false) =>
-        this with { Term = Term + 1, Primary = successor, Secondary = Primary, SecondaryState = former, Content = isForced ? "" : Content };
+    /// <param name="point">The state that the successor serves.</param>
+    /// <remarks>A takeover that may discard acknowledged writes revokes the consumers. Their caches would contradict the disk.</remarks>
+    public VolumeRecord TakenOver(
+        string successor, SecondaryState former, bool isForced = false, RecoveryPoint point = RecoveryPoint.LatestWrite) => this with
+        {
+            Term = Term + 1,
+            Primary = successor,
+            Secondary = Primary,
+            SecondaryState = former,
+            Content = isForced ? "" : Content,
+            Consumers = isForced || point == RecoveryPoint.LastCheckpoint ? [] : Consumers,
+        };
 
     /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
-    internal VolumeRecord Validated() => new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content);
+    internal VolumeRecord Validated() =>
+        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers);
+
+    private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)
+    {
+        if (!consumers.All(c => c is { Node.Length: > 0, Token: > 0, Access: ConsumerAccess.Exclusive or ConsumerAccess.Shared }))
+        {
+            throw new ArgumentException("a consumer needs a node, a token above 0, and the access Exclusive or Shared", nameof(consumers));
+        }
+
+        if (consumers.Count > (consumers.All(c => c.Access == ConsumerAccess.Shared) ? MaxConsumers : 1)
+            || consumers.DistinctBy(c => c.Node, StringComparer.Ordinal).Count() < consumers.Count)
+        {
+            throw new ArgumentException(
+                $"allowed: one exclusive consumer, or up to {MaxConsumers} shared ones on different nodes", nameof(consumers));
+        }
+    }
 
     private static void RequireId(string value, string what, string parameter)
     {

@@ -13,10 +13,11 @@ public sealed partial class VolumeRecordObject
     private const string RecordId = "recordId";
     private const string Initialized = "initialized";
     private const string Content = "recordContent";
+    private const string Consumers = "consumers";
 
     /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
     public static IReadOnlySet<string> FieldNames { get; } =
-        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content };
+        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers };
 
     /// <summary>
     /// Returns the record in a cached status, or null if it is absent or invalid. It may be outdated, so it can show that nothing needs to
@@ -33,7 +34,7 @@ public sealed partial class VolumeRecordObject
         {
             return new(
                 uid, status.Term, status.CurrentPrimary, status.CurrentSecondary, status.SecondaryState, revision,
-                status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision));
+                status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision), status.Consumers);
         }
         catch (ArgumentException)
         {
@@ -62,7 +63,8 @@ public sealed partial class VolumeRecordObject
                 revision.GetInt64(),
                 Member(status, RecordId)?.GetString() ?? "",
                 Member(status, Initialized)?.GetBoolean() ?? false,
-                ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()));
+                ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()),
+                Member(status, Consumers)?.EnumerateArray().Select(ParseConsumer).ToList());
         }
         catch (ArgumentException) when (DamagedCountsAsLost)
         {
@@ -75,7 +77,9 @@ public sealed partial class VolumeRecordObject
         }
     }
 
-    /// <summary>A record without an ID is written as older versions write it. The newer fields are then absent.</summary>
+    /// <summary>
+    /// A record without an ID is written as older versions write it. The newer fields are then absent. A null value removes its field.
+    /// </summary>
     private static JsonObject ToFields(VolumeRecord record)
     {
         JsonObject fields = new()
@@ -85,6 +89,7 @@ public sealed partial class VolumeRecordObject
             [Secondary] = record.Secondary,
             [SecondaryState] = record.SecondaryState.ToString(),
             [Revision] = record.Revision,
+            [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
         };
         if (record.RecordId.Length > 0)
         {
@@ -96,19 +101,37 @@ public sealed partial class VolumeRecordObject
         return fields;
     }
 
+    private static JsonObject ToJson(VolumeConsumer consumer) =>
+        new() { ["node"] = consumer.Node, ["token"] = consumer.Token, ["access"] = consumer.Access.ToString() };
+
+    private static VolumeConsumer ParseConsumer(JsonElement consumer) => new(
+        Member(consumer, "node")?.GetString() ?? "",
+        Member(consumer, "token")?.GetInt64() ?? 0,
+        Member(consumer, "access")?.GetString() is not { } access
+            ? ConsumerAccess.Unspecified
+            : Choice.Parse<ConsumerAccess>(access) ?? throw new FormatException($"access '{access}'"));
+
     /// <summary>Builds a JSON patch (RFC 6902) that the API server applies only if the UID and the record are as expected.</summary>
     private static JsonArray TestedPatch(string uid, VolumeRecord expected, JsonObject next)
     {
         JsonArray patch = [Step("test", "/metadata/uid", uid)];
-        foreach ((string field, JsonNode? value) in ToFields(expected))
+        JsonObject before = ToFields(expected);
+        foreach ((string field, JsonNode? value) in before.Where(f => f.Value is not null))
         {
             patch.Add(Step("test", "/status/" + field, value?.DeepClone()));
         }
 
         foreach ((string field, JsonNode? value) in next)
         {
-            // "add" replaces a field that exists, and creates one that an older version did not write.
-            patch.Add(Step("add", "/status/" + field, value?.DeepClone()));
+            if (value is not null)
+            {
+                // "add" replaces a field that exists, and creates one that an older version did not write.
+                patch.Add(Step("add", "/status/" + field, value.DeepClone()));
+            }
+            else if (before[field] is not null)
+            {
+                patch.Add(new JsonObject { ["op"] = "remove", ["path"] = "/status/" + field });
+            }
         }
 
         return patch;

@@ -15,15 +15,15 @@ internal static class Takeover
         VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked, string reason, bool isDrained = false, bool isForced = false)
     {
         long term = record.Term + 1;
-        VolumeAction swap = new VolumeAction.ReplaceRecord(
-            record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced), reason);
+        VolumeAction Swap(RecoveryPoint served) => new VolumeAction.ReplaceRecord(
+            record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced, served), reason);
         if (candidate.Role != Role.Secondary)
         {
             // The candidate is a former primary, or was released for a switchover. Its disk holds every write that it acknowledged.
             return
             [
                 .. Checked(candidate, term, RecoveryPoint.LatestWrite, isForced),
-                swap,
+                Swap(RecoveryPoint.LatestWrite),
                 new VolumeAction.PreparePrimary(candidate.Node, term, MustExist: true),
             ];
         }
@@ -35,7 +35,7 @@ internal static class Takeover
         return
         [
             .. Checked(candidate, term, point, isForced),
-            swap,
+            Swap(point),
             new VolumeAction.Promote(candidate.Node, term, point, isDrained),
         ];
     }

@@ -39,6 +39,7 @@ internal static class SchemaBuilder
         root.At("status.size").With(("maxLength", 32));
         root.At("status.replicas").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("node")));
         root.At("status.conditions").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("type")));
+        root.At("status.consumers").With(("x-kubernetes-list-type", "atomic"));
         root.At("status.errors").With(("x-kubernetes-list-type", "atomic"));
         root.At("status.conditions.status").With(("enum", new JsonArray("True", "False", "Unknown")));
         return root;

@@ -42,6 +42,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        Consumers = null,
         LastUpdateTime = null,
 
         // The writer sets this field, and the publisher compares it separately.
@@ -57,6 +58,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        Consumers = null,
         LastUpdateTime = null,
         ObservedGeneration = null,
     };

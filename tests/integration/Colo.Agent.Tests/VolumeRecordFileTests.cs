@@ -23,6 +23,21 @@ public class VolumeRecordFileTests : IDisposable
     }
 
     [Fact]
+    public void Consumers_are_stored_and_compared_by_value()
+    {
+        VolumeRecord created = Records.TryCreate(First with { Consumers = [new("c", 1, ConsumerAccess.Exclusive)] }).Current!;
+
+        Records.Read().ShouldBe(created);
+        Records.TryReplace(created with { Consumers = [new("c", 2, ConsumerAccess.Exclusive)] }, created).Done.ShouldBeFalse();
+    }
+
+    [Theory]
+    [InlineData("d", ConsumerAccess.Exclusive)]
+    [InlineData("c", ConsumerAccess.Shared)]
+    public void Consumers_that_exclude_each_other_are_not_stored(string node, ConsumerAccess access) => Should.Throw<ArgumentException>(
+        () => Records.TryCreate(First with { Consumers = [new("c", 1, ConsumerAccess.Shared), new(node, 2, access)] }));
+
+    [Fact]
     public void A_second_creation_fails_and_returns_the_existing_record()
     {
         Records.TryCreate(First);

@@ -27,6 +27,7 @@ public abstract class StatusTests(CrdFixture crd)
         SecondaryState = SecondaryState.InSync,
         RecordRevision = 12,
         RecordId = "5f1e",
+        Consumers = [new("node-c", 11, ConsumerAccess.Exclusive)],
         Initialized = true,
         Replicas =
         [

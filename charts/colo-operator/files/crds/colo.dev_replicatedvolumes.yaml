@@ -353,7 +353,7 @@ spec:
                 - InSync
                 - Stale
               recordRevision:
-                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized and the fields whose names start with \"record\". It increases with each change of the record."
+                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized, consumers and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
               recordId:
@@ -365,6 +365,26 @@ spec:
               recordContent:
                 description: Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
                 type: string
+              consumers:
+                description: The nodes that may use the volume as a block device. Absent if there are none.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    node:
+                      description: Name of the node.
+                      type: string
+                    token:
+                      description: The revision of the record at the grant. The primary rejects a connection with another token.
+                      type: integer
+                      format: int64
+                    access:
+                      description: "Whether a second node may use the volume at the same time. Exclusive: No other node may use the volume. Shared: One other node may use the volume too, as in a live migration."
+                      type: string
+                      enum:
+                      - Exclusive
+                      - Shared
+                x-kubernetes-list-type: atomic
               size:
                 description: Size of the disk. Absent until the disk is created.
                 anyOf:

@@ -66,6 +66,21 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
+    public async Task Consumers_are_added_kept_by_other_changes_and_removed()
+    {
+        VolumeConsumer[] both = [new("c", 3, ConsumerAccess.Shared), new("a", 2, ConsumerAccess.Shared)];
+        VolumeRecord record = (await store.TryCreateAsync(First, None)).Current!;
+
+        record = (await store.TryReplaceAsync(record, record with { Consumers = both }, None)).Current!;
+        record = (await store.TryReplaceAsync(record, record with { SecondaryState = SecondaryState.Stale }, None)).Current!;
+        (await store.ReadAsync(None)).ShouldBe(First with { Revision = 3, SecondaryState = SecondaryState.Stale, Consumers = both });
+        (await store.TryReplaceAsync(record with { Consumers = both[..1] }, record, None)).Done.ShouldBeFalse();
+
+        (await store.TryReplaceAsync(record, record with { Consumers = [] }, None)).Done.ShouldBeTrue();
+        (await VolumeObjects.GetAsync(kube.Admin, @namespace, Name))["status"]!.AsObject().ContainsKey("consumers").ShouldBeFalse();
+    }
+
+    [Fact]
     public async Task Of_two_racing_writers_exactly_one_wins_every_time()
     {
         using k8s.Kubernetes otherClient = VolumeObjects.Client(kube.Server.AdminKubeconfig);

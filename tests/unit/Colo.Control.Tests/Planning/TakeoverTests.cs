@@ -17,6 +17,18 @@ public sealed class TakeoverTests
     }
 
     [Theory]
+    [InlineData(RecoveryPoint.LatestWrite, false, 1)]
+    [InlineData(RecoveryPoint.LatestWrite, true, 0)]
+    [InlineData(RecoveryPoint.LastCheckpoint, false, 0)]
+    public void Only_a_takeover_that_may_discard_writes_revokes_the_consumers(RecoveryPoint point, bool isForced, int kept)
+    {
+        VolumeRecord used = Given.Record() with { Consumers = [new("node-c", 1, ConsumerAccess.Exclusive)] };
+
+        Takeover.Steps(used, Given.Secondary(), point, "test", isForced: isForced)
+            .OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next.Consumers.Count.ShouldBe(kept);
+    }
+
+    [Theory]
     [InlineData(Role.None, ReplicaState.Absent)]
     [InlineData(Role.Primary, ReplicaState.Fenced)]
     [InlineData(Role.Primary, ReplicaState.Running)]

@@ -1,0 +1,33 @@
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The volumes that this node uses. Their replicas may be on any node.</summary>
+public interface IVolumeFronts
+{
+    /// <summary>Opens a front and reports it to the operator. Returns without waiting. The caller disposes the front.</summary>
+    /// <exception cref="InvalidOperationException">The volume has an open front on this node.</exception>
+    IVolumeFront Open(FrontSpec spec);
+}
+
+/// <param name="Token">0 for a new front, or the stored token of a front that is resumed after a restart of the agent.</param>
+public sealed record FrontSpec(string Namespace, string Name, string Uid, long LengthBytes, ConsumerAccess Access, long Token);
+
+/// <summary>
+/// A volume as a disk that follows its primary. Requests wait until there is a grant and a primary. Disposing withdraws the report, unless
+/// the agent is stopping, and fails waiting requests with <see cref="BlockStatus.Shutdown"/>.
+/// </summary>
+public interface IVolumeFront : IBlockDevice
+{
+    /// <summary>
+    /// The token. The caller stores it before it publishes the device. Fails with <see cref="IOException"/> if the front ends first.
+    /// </summary>
+    Task<long> Granted { get; }
+
+    /// <summary>Why requests wait or fail right now, as a sentence for the user. Null if they flow.</summary>
+    string? Obstacle { get; }
+
+    /// <summary>Every request fails for good: the grant was revoked, the volume was deleted, or acknowledged writes may be lost.</summary>
+    bool IsRevoked { get; }
+}
