@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using Colo.Blocks;
+using Colo.Nbd.Handshake;
 using Colo.Nbd.Server;
 using Colo.Nbd.Wire;
 
@@ -13,6 +14,9 @@ internal sealed partial class TransmissionSession
     private const int FlushThresholdBytes = 192 << 10;
 
     private const int CachePieceBytes = 256 << 10;
+
+    /// <summary>A shorter read of zeroes is sent as data, which costs the client less than a hole and keeps the replies adjacent.</summary>
+    private const int MinHoleBytes = 64 << 10;
 
     private List<BlockExtent> extents = [];
 
@@ -132,9 +136,9 @@ internal sealed partial class TransmissionSession
         Signal();
     }
 
-    /// <summary>Queues the reply and updates the metrics. Runs on the thread that completed the request.</summary>
-    /// <param name="reservation">Holds the data of a read.</param>
-    /// <param name="filled">The result of a block status request. This method clears it.</param>
+    /// <summary>
+    /// Runs on the thread that completed the request. Clears <paramref name="filled"/>, the result of a block status request.
+    /// </summary>
     private void Reply(
         in RequestHeader request, ReplyReservation reservation, List<BlockExtent>? filled, BlockStatus status, long elapsedTicks)
     {
@@ -186,14 +190,19 @@ internal sealed partial class TransmissionSession
     private void ReplyToRead(in RequestHeader request, ReplyReservation reservation, BlockStatus status)
     {
         Span<byte> room = reservation.Memory.Span;
-        if (status == BlockStatus.Ok)
+        if (status != BlockStatus.Ok)
         {
-            ReplyEncoding.WriteReadHeader(room, negotiated.Format, request, (int)request.Length);
-            replies.Commit(reservation, reservation.Length);
+            replies.Commit(reservation, ReplyEncoding.WriteAck(room, negotiated.Format, request, status));
+        }
+        else if (request.Length >= MinHoleBytes && negotiated.Format != ReplyFormat.Simple
+            && !room[readHeaderBytes..].ContainsAnyExcept((byte)0))
+        {
+            replies.Commit(reservation, ReplyEncoding.WriteHole(room, negotiated.Format, request));
         }
         else
         {
-            replies.Commit(reservation, ReplyEncoding.WriteAck(room, negotiated.Format, request, status));
+            ReplyEncoding.WriteReadHeader(room, negotiated.Format, request, (int)request.Length);
+            replies.Commit(reservation, reservation.Length);
         }
     }
 
@@ -282,10 +291,8 @@ internal sealed partial class TransmissionSession
 
         public RequestHeader Request { get; private set; }
 
-        /// <summary>Set only for a write.</summary>
         public ReceiveBuffer? Payload { get; private set; }
 
-        /// <summary>Set only for a read.</summary>
         public ReplyReservation Reservation { get; private set; }
 
         public List<BlockExtent>? Extents { get; private set; }

@@ -25,7 +25,9 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
         ServerPids = [local.AgentPid(local.Primary), local.AgentPid(local.Secondary)];
     }
 
-    public string Name => StackRecipes.Ours;
+    public required string Name { get; init; }
+
+    public required bool HasCheckpoints { get; init; }
 
     public NbdTarget Target { get; }
 
@@ -33,14 +35,14 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
 
     public bool NeedsStoppedGuest => false;
 
-    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place)
+    public static async Task<ColoReplicatedStack> LaunchAsync(StackPlace place, string name, bool hasCheckpoints)
     {
         // No periodic checkpoints. The buffer is in memory, like QEMU's.
         ColoLocal local = await ColoLocal.UpAsync(place.Directory, place.LengthBytes, string.Create(
             CultureInfo.InvariantCulture,
             $$"""
               buffer: {medium: Memory, sizeLimit: {{Math.Max(place.LengthBytes * 3 >> 20, 64)}}Mi}
-              checkpoint: {interval: 0}
+              checkpoint: {{(hasCheckpoints ? "{interval: 0}" : "{}")}}
               failover: {policy: Manual, recoveryPoint: LatestWrite}
             """));
         AgentConnection primary = new("unix:" + Path.Combine(local.RunDirectory, local.Primary, "grpc.sock"));
@@ -49,10 +51,21 @@ internal sealed class ColoReplicatedStack : IReplicatedStack
             local,
             primary,
             new AgentConnection("unix:" + Path.Combine(local.RunDirectory, local.Secondary, "grpc.sock")),
-            new VolumeRef { Uid = status.Uid, Term = status.Term });
+            new VolumeRef { Uid = status.Uid, Term = status.Term })
+        {
+            Name = name,
+            HasCheckpoints = hasCheckpoints,
+        };
     }
 
-    public async Task CheckpointAsync() => await primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume });
+    public Task CheckpointAsync() =>
+        HasCheckpoints ? primary.Client.CheckpointAsync(new CheckpointRequest { Volume = volume }).ResponseAsync : Task.CompletedTask;
+
+    public async Task ResyncAsync()
+    {
+        await local.CtlAsync("resync", "--node", local.Secondary);
+        await local.WaitAsync("--for", "Protected");
+    }
 
     public long BufferBytes() => secondary.Client.Status(new StatusRequest { Uid = volume.Uid }).Volumes.Single().BufferedBytes;
 
