@@ -71,6 +71,8 @@ internal sealed class ConnectionLoop : IAsyncDisposable
         }
     }
 
+    public void Abort() => Volatile.Read(ref transport)?.Abort();
+
     private bool IsDisposed => Volatile.Read(ref disposed) != 0;
 
     private void Run(CancellationToken openCancellation)

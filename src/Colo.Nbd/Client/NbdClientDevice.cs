@@ -199,6 +199,9 @@ public sealed class NbdClientDevice : IBlockDevice
         return pipeline.Submit(request);
     }
 
+    /// <summary>Cuts the connection without waiting for replies. Requests fail as if it was lost. Dispose the device afterwards.</summary>
+    public void Abort() => loop.Abort();
+
     /// <summary>Disconnects, waits briefly for replies, and fails the other requests with <see cref="BlockStatus.Shutdown"/>.</summary>
     public ValueTask DisposeAsync() => loop.DisposeAsync();
 

@@ -4,7 +4,7 @@ using Colo.Nbd.Wire;
 namespace Colo.Nbd.Server;
 
 /// <summary>Looks up exports during the handshake, on the connection's thread.</summary>
-/// <remarks>A lookup must have no side effects, because one handshake makes several.</remarks>
+/// <remarks>A lookup must be repeatable, because one handshake makes several.</remarks>
 public interface INbdExportProvider
 {
     ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken);

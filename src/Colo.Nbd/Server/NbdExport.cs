@@ -56,7 +56,8 @@ public sealed class NbdExport
     /// <summary>Called when a connection has ended and its last request has been answered. Must not throw.</summary>
     public Action<NbdConnectionInfo>? Disconnected { get; init; }
 
-    public NbdExportMetrics Metrics { get; } = new();
+    /// <summary>Exports of the same device may share one.</summary>
+    public NbdExportMetrics Metrics { get; init; } = new();
 
     /// <summary>Includes connections that are about to finish their handshake.</summary>
     public IReadOnlyList<NbdConnectionInfo> Connections

@@ -40,7 +40,8 @@ public sealed class NbdExportMetrics
         return sum.ToSnapshot(operation);
     }
 
-    internal NbdSessionCounters Attach()
+    /// <summary>Adds the counters of a connection. A client in the same process may count its requests in this way too.</summary>
+    public NbdSessionCounters Attach()
     {
         NbdSessionCounters counters = new();
         lock (gate)
@@ -51,7 +52,7 @@ public sealed class NbdExportMetrics
         return counters;
     }
 
-    internal void Detach(NbdSessionCounters counters)
+    public void Detach(NbdSessionCounters counters)
     {
         lock (gate)
         {
@@ -64,7 +65,7 @@ public sealed class NbdExportMetrics
 }
 
 /// <summary>The counters of one connection. Thread-safe.</summary>
-internal sealed class NbdSessionCounters
+public sealed class NbdSessionCounters
 {
     private const int Buckets = LatencyBuckets.Count;
     private const int Errors = Buckets;
