@@ -62,6 +62,15 @@ internal static partial class AgentLog
     [LoggerMessage(1414, LogLevel.Information, "deleted the set-aside replica {Directory}")]
     public static partial void SetAsideDeleted(this ILogger log, string directory);
 
+    [LoggerMessage(1450, LogLevel.Information, "volume {Volume}: the front uses the primary on {Primary}, term {Term}")]
+    public static partial void FrontConnected(this ILogger log, string volume, string primary, long term);
+
+    [LoggerMessage(1451, LogLevel.Warning, "volume {Volume}: the front lost the primary on {Primary}, term {Term}. I/O waits: {Reason}")]
+    public static partial void FrontDisconnected(this ILogger log, string volume, string primary, long term, string reason);
+
+    [LoggerMessage(1452, LogLevel.Error, "volume {Volume}: the front fails all requests from now on. {Reason}")]
+    public static partial void FrontFailed(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);
 

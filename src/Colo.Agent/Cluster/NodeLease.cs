@@ -31,6 +31,7 @@ public sealed class NodeLease(
     ILogger<NodeLease> log) : BackgroundService
 {
     public const string NamePrefix = "colo-agent-";
+    public const string ReplicationAnnotation = "colo.dev/replication-address";
     private const int DurationSeconds = 3;
     private const string GrpcAnnotation = "colo.dev/grpc-address";
     private const string InstanceAnnotation = "colo.dev/agent-instance";
@@ -58,7 +59,9 @@ public sealed class NodeLease(
         }
     }
 
-    private string Name => NamePrefix + options.NodeName.ToLowerInvariant();
+    public static string NameOf(string node) => NamePrefix + node.ToLowerInvariant();
+
+    private string Name => NameOf(options.NodeName);
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -220,7 +223,7 @@ public sealed class NodeLease(
         lease.SetLabel("app.kubernetes.io/name", "colo-operator");
         lease.SetLabel("app.kubernetes.io/component", "agent");
         lease.SetAnnotation(GrpcAnnotation, addresses.Grpc);
-        lease.SetAnnotation("colo.dev/replication-address", addresses.Replication);
+        lease.SetAnnotation(ReplicationAnnotation, addresses.Replication);
         lease.SetAnnotation("colo.dev/version", NodeReport.Version);
         lease.SetAnnotation(InstanceAnnotation, identity.Instance);
         lease.SetAnnotation(StorageAnnotation, identity.Storage);

@@ -1,3 +1,4 @@
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Replication;
 
@@ -13,6 +14,18 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease)
                 new VolumeRecordObject(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout },
                 lease)
         : new UnavailableStore(spec);
+
+    /// <summary>Without Kubernetes, a deleted volume looks like one whose record is lost. Its front then waits.</summary>
+    internal FrontRecord Of(FrontSpec spec, string arbiterDirectory)
+    {
+        if (!cluster.IsEnabled)
+        {
+            return new(new VolumeRecordFile(arbiterDirectory, spec.Uid), _ => Task.FromResult(false));
+        }
+
+        VolumeRecordObject volume = new(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout };
+        return new(new LeasedStore(volume, lease), volume.IsDeletedAsync);
+    }
 
     /// <summary>The record names a node, not a process. Without the Lease, a clone of the node would serve as a second primary.</summary>
     private sealed class LeasedStore(IVolumeRecordStore store, NodeLease lease) : IVolumeRecordStore

@@ -103,7 +103,12 @@ public static class AgentHost
         builder.Services.AddSingleton<ReplicationExports>();
         builder.Services.AddSingleton<NbdListeners>();
         builder.Services.AddSingleton<BufferMemory>();
-        builder.Services.AddSingleton<IReplicaEnvironment, AgentEnvironment>();
+        builder.Services.AddSingleton<AgentEnvironment>();
+        builder.Services.AddSingleton<IReplicaEnvironment>(services => services.GetRequiredService<AgentEnvironment>());
+        builder.Services.AddSingleton<ConsumerGates>();
+        builder.Services.AddSingleton<PrimaryLinks>();
+        builder.Services.AddSingleton<FrontReports>();
+        builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());

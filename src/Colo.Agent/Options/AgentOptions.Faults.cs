@@ -91,6 +91,11 @@ public sealed partial class AgentOptions
             }
         }
 
+        foreach ((string node, string address) in PeerAddresses.Where(p => !p.Value.Contains(':', StringComparison.Ordinal)))
+        {
+            yield return $"--peer-address {node}: expected host:port or unix:/path, not '{address}'";
+        }
+
         if (AdvertiseIp.Length > 0 && !IPAddress.TryParse(AdvertiseIp, out _))
         {
             yield return $"--advertise-ip (or POD_IP): expected an IP address, not '{AdvertiseIp}'";

@@ -53,6 +53,12 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("DIR", "directory of the volume records, which name each volume's primary. Only for use without Kubernetes")]
     public string ArbiterDirectory { get; init; } = "";
 
+    [Option(
+        "NODE=ADDRESS",
+        "replication address of another agent, to use a volume whose primary is there (can be repeated). By default, its Lease names it",
+        Name = "peer-address")]
+    public Dictionary<string, string> PeerAddresses { get; init; } = new(StringComparer.Ordinal);
+
     [Option("auto|true|false", "whether to use the Kubernetes API. auto: in a pod, or with --kubeconfig")]
     public string Kubernetes { get; init; } = "auto";
 

@@ -105,13 +105,20 @@ public sealed class AgentService(
             using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken);
             using PeriodicTimer heartbeat = new(HeartbeatInterval, time);
             Task stopping = Task.Delay(Timeout.InfiniteTimeSpan, lifetime.ApplicationStopping);
+            Task frontsChanged = node.FrontsChanged;
             await responseStream.WriteAsync(new WatchEvent { Node = node.Now() }, end.Token);
             Task<IReadOnlyList<WatchEvent>> changes = watcher.NextAsync(end.Token).AsTask();
             Task<bool> beat = heartbeat.WaitForNextTickAsync(end.Token).AsTask();
             while (!stopping.IsCompleted)
             {
-                // Both are checked in each round, so that a flood of changes cannot delay the heartbeat.
-                await Task.WhenAny(changes, beat, stopping);
+                // All are checked in each round, so that a flood of changes cannot delay the heartbeat.
+                await Task.WhenAny(changes, beat, frontsChanged, stopping);
+                if (frontsChanged.IsCompleted)
+                {
+                    frontsChanged = node.FrontsChanged;
+                    await responseStream.WriteAsync(new WatchEvent { Node = node.Now() }, end.Token);
+                }
+
                 if (beat.IsCompleted)
                 {
                     await beat;

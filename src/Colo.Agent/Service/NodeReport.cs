@@ -14,9 +14,13 @@ public sealed class NodeReport(
     PoolProbe pools,
     IReplicaRegistry volumes,
     BufferMemory memory,
+    FrontReports fronts,
     IHostApplicationLifetime lifetime)
 {
     public static string Version { get; } = typeof(NodeReport).Assembly.GetName().Version?.ToString(3) ?? "0";
+
+    /// <inheritdoc cref="FrontReports.Changed"/>
+    public Task FrontsChanged => fronts.Changed;
 
     public NodeStatus Now()
     {
@@ -33,6 +37,9 @@ public sealed class NodeReport(
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,
             FreeVolumes = Math.Max(0, options.Limits.MaxVolumes - volumes.Count),
+
+            // Keep this order. A list that lacks the fronts that a shutdown has closed must be marked as stopping.
+            Fronts = { fronts.All() },
             Stopping = lifetime.ApplicationStopping.IsCancellationRequested,
         };
         node.Pools.AddRange(pools.All.Select(p => new PoolStatus

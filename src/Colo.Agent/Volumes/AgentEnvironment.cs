@@ -16,6 +16,7 @@ public sealed class AgentEnvironment(
     AgentOptions options,
     NbdListeners listeners,
     ReplicationExports replication,
+    ConsumerGates consumers,
     CertificateFiles certificates,
     PeerNames peers,
     RecordStores records,
@@ -67,24 +68,33 @@ public sealed class AgentEnvironment(
 
     public async Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk)
     {
-        bool isPrimary = spec.Role == Role.Primary;
-        NbdExport export = new(spec.Uid, disk)
-        {
-            Description = isPrimary ? $"{spec.Namespace}/{spec.Name}" : "the secondary VM's view",
-            DisconnectsOnShutdown = isPrimary,
-        };
-        NbdServer server =
-            await listeners.ServeUnixAsync(ReplicaFiles.SocketOf(options, spec.Uid, spec.Role), export, CancellationToken.None);
-        if (!isPrimary || !spec.GuestTcp)
-        {
-            return new GuestExport(export, server, time);
-        }
-
-        listeners.Guests.Add(export, GuestExports.VolumeOf(spec));
-        return new GuestExport(export, server, time, () => listeners.Guests.Remove(export));
+        NbdExport export = new(spec.Uid, disk) { Description = "the secondary VM's view" };
+        return new GuestExport(export, await ServeUnixAsync(spec, new NbdExportTable(export)), time);
     }
 
-    private NbdClientOptions ClientOptions(PeerSpec peer, string export)
+    public async Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary)
+    {
+        ConsumerGate gate = new(primary, NodeName, time);
+        NbdServer server = await ServeUnixAsync(primary.Spec, gate);
+        consumers.Add(gate);
+        if (primary.Spec.GuestTcp)
+        {
+            listeners.Guests.Add(gate, GuestExports.VolumeOf(primary.Spec));
+        }
+
+        return new GuestExport(gate.Guests, server, time, Withdraw) { Consumers = gate };
+
+        void Withdraw()
+        {
+            consumers.Remove(gate);
+            listeners.Guests.Remove(gate.Guests);
+        }
+    }
+
+    private Task<NbdServer> ServeUnixAsync(ReplicaSpec spec, INbdExportProvider exports) =>
+        listeners.ServeUnixAsync(ReplicaFiles.SocketOf(options, spec.Uid, spec.Role), exports, CancellationToken.None);
+
+    internal NbdClientOptions ClientOptions(PeerSpec peer, string export)
     {
         bool tls = certificates.IsEnabled;
         return new()

@@ -8,12 +8,13 @@ using Colo.Nbd.Server;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>One listener for replication, an optional one for guests over TCP, and a unix socket for each disk.</summary>
+/// <summary>One listener for replication and fronts, an optional one for guests over TCP, and a unix socket for each disk.</summary>
 public sealed class NbdListeners(
     AgentOptions options,
     CertificateFiles certificates,
     PeerNames peers,
     ReplicationExports replication,
+    ConsumerGates consumers,
     BoundAddresses bound,
     ILogger<NbdServer> log) : IAsyncDisposable
 {
@@ -66,7 +67,7 @@ public sealed class NbdListeners(
                 Handshakes = handshakes,
                 Connections = connections,
             },
-            replication,
+            consumers.Beside(replication),
             log);
         await replicationServer.StartAsync(token);
         bound.Replication = address.UnixPath is null
@@ -92,7 +93,7 @@ public sealed class NbdListeners(
     }
 
     /// <summary>Serves one disk on its own unix socket. The caller owns the server.</summary>
-    public async Task<NbdServer> ServeUnixAsync(string socketPath, NbdExport export, CancellationToken token)
+    public async Task<NbdServer> ServeUnixAsync(string socketPath, INbdExportProvider exports, CancellationToken token)
     {
         NbdServer server = new(
             new NbdServerOptions
@@ -102,7 +103,7 @@ public sealed class NbdListeners(
                 Handshakes = localHandshakes,
                 Connections = connections,
             },
-            new NbdExportTable(export),
+            exports,
             log);
         try
         {

@@ -48,6 +48,11 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
 
     public async Task<VolumeRecord?> ReadAsync(CancellationToken token) => (await FindAsync(token))?.Record;
 
+    /// <summary>True if the ReplicatedVolume is gone, or another one has taken its name. False if only its record is missing.</summary>
+    public async Task<bool> IsDeletedAsync(CancellationToken token) =>
+        await GetAsync(token) is not { } volume
+        || (Member(volume, "metadata") is { } metadata && Member(metadata, "uid")?.GetString() is { } found && found != uid);
+
     public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token)
     {
         ArgumentNullException.ThrowIfNull(first);
@@ -100,8 +105,10 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         throw new IOException($"{Location} changed {MaxAttempts} times during one update of its record");
     }
 
-    private async Task<Found?> FindAsync(CancellationToken token) =>
-        await SendAsync(
+    private async Task<Found?> FindAsync(CancellationToken token) => await GetAsync(token) is { } volume ? Parse(volume) : null;
+
+    private Task<JsonElement?> GetAsync(CancellationToken token) =>
+        SendAsync(
             async limit =>
             {
                 using HttpOperationResponse<JsonElement> answer = await client.CustomObjects
@@ -110,9 +117,7 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
                 return answer.Body;
             },
             hasTests: false,
-            token) is { } volume
-            ? Parse(volume)
-            : null;
+            token);
 
     /// <returns>The changed object, or null if the object changed in between, failed the test, or is gone.</returns>
     private Task<JsonElement?> PatchAsync(V1Patch patch, CancellationToken token) => SendAsync(

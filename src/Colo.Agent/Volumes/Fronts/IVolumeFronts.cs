@@ -15,8 +15,8 @@ public interface IVolumeFronts
 public sealed record FrontSpec(string Namespace, string Name, string Uid, long LengthBytes, ConsumerAccess Access, long Token);
 
 /// <summary>
-/// A volume as a disk that follows its primary. Requests wait until there is a grant and a primary. Disposing withdraws the report, unless
-/// the agent is stopping, and fails waiting requests with <see cref="BlockStatus.Shutdown"/>.
+/// A volume as a disk that follows its primary. Requests wait until there is a grant and a primary. Disposing withdraws the report, and
+/// fails waiting requests with <see cref="BlockStatus.Shutdown"/>.
 /// </summary>
 public interface IVolumeFront : IBlockDevice
 {

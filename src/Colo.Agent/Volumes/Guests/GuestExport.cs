@@ -25,17 +25,26 @@ public sealed class GuestExport : IGuestExport
 
     public NbdExport Export { get; }
 
-    public int Connections => Export.Connections.Count;
+    /// <summary>The fronts that use the same disk. Null for the disk of a secondary VM.</summary>
+    internal ConsumerGate? Consumers { get; init; }
 
-    public void Disconnect() => _ = Export.DisconnectAllAsync();
+    public int Connections => Export.Connections.Count + (Consumers?.Connections ?? 0);
+
+    public void Disconnect()
+    {
+        Consumers?.Disconnect();
+        _ = Export.DisconnectAllAsync();
+    }
 
     public async Task<bool> CloseAsync(TimeSpan drain)
     {
         long start = time.GetTimestamp();
         withdraw?.Invoke();
+        Task fronts = Consumers?.CloseAsync() ?? Task.CompletedTask;
         await server.StopAsync(drain);
         bool inTime = time.GetElapsedTime(start) < drain;
         await Export.CloseAsync();
+        await fronts;
         await server.DisposeAsync();
         return inTime;
     }

@@ -10,15 +10,18 @@ public sealed class GuestExports(PeerNames peers) : INbdExportProvider
 {
     private readonly ConcurrentDictionary<string, Entry> entries = new(StringComparer.Ordinal);
 
-    private sealed record Entry(NbdExport Export, string Volume);
+    private sealed record Entry(ConsumerGate Gate, string Volume)
+    {
+        public NbdExport Export => Gate.Guests;
+    }
 
     public static string VolumeOf(ReplicaSpec spec) => $"{spec.Name}.{spec.Namespace}";
 
-    public void Add(NbdExport export, string volume)
+    internal void Add(ConsumerGate gate, string volume)
     {
-        if (!entries.TryAdd(export.Name, new(export, volume)))
+        if (!entries.TryAdd(gate.Guests.Name, new(gate, volume)))
         {
-            throw new ArgumentException($"there is already an export named '{export.Name}'", nameof(export));
+            throw new ArgumentException($"there is already an export named '{gate.Guests.Name}'", nameof(gate));
         }
     }
 
@@ -34,8 +37,9 @@ public sealed class GuestExports(PeerNames peers) : INbdExportProvider
         new([.. entries.Values.Where(e => peers.MayOpen(peer, e.Volume))
             .Select(e => e.Export).OrderBy(e => e.Name, StringComparer.Ordinal)]);
 
-    public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-        new(!entries.TryGetValue(name, out Entry? entry) ? NbdExportAnswer.Unknown($"no disk '{name}' is served on this node")
-            : peers.RefusalOfGuest(peer, entry.Volume) is { } refusal ? NbdExportAnswer.RefusedByPolicy(refusal)
-            : NbdExportAnswer.Serve(entry.Export));
+    public async ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
+        !entries.TryGetValue(name, out Entry? entry) ? NbdExportAnswer.Unknown($"no disk '{name}' is served on this node")
+        : (peers.RefusalOfGuest(peer, entry.Volume) ?? await entry.Gate.RefusalOfGuestAsync(cancellationToken)) is { } refusal
+            ? NbdExportAnswer.RefusedByPolicy(refusal)
+        : NbdExportAnswer.Serve(entry.Export);
 }

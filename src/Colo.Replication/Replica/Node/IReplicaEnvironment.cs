@@ -34,6 +34,9 @@ public interface IReplicaEnvironment
     /// <summary>Serves the disk on its own unix socket, and over TCP if the spec says so. The caller keeps ownership of the disk.</summary>
     Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk);
 
+    /// <summary>Like <see cref="ServeAsync"/>, and also serves the consumers that the record names.</summary>
+    Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary) => ServeAsync(primary.Spec, primary.Replica);
+
     string GuestTcpUri(string uid);
 
     string NewLife() => Guid.NewGuid().ToString("N");
@@ -46,6 +49,11 @@ public interface IReplicaEnvironment
     /// <summary>Called after a promotion, before the first request of a guest.</summary>
     Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) => Task.CompletedTask;
 }
+
+/// <param name="Records">Rejects a record that is older than one that this replica has seen.</param>
+/// <param name="Life">See <see cref="StoredReplica.Generation"/>.</param>
+/// <param name="Before">The lineage as it was before this primary was opened.</param>
+public sealed record ServedPrimary(ReplicaSpec Spec, PrimaryReplica Replica, IVolumeRecordStore Records, string Life, LineageRecord Before);
 
 public sealed record ReplicaLimits
 {

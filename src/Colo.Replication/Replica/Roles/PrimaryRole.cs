@@ -79,6 +79,7 @@ public sealed class PrimaryRole
         ReplicaSpec spec = metadata.Current.Spec;
         ReplicaObserver observer = new(environment.Logs.CreateLogger<PrimaryReplica>(), spec.Uid, spec.Term);
         ReplicaLimits limits = environment.Limits;
+        LineageRecord before = lineage.Record;
         PrimaryReplica replica = await PrimaryReplica.OpenAsync(
             new()
             {
@@ -113,7 +114,8 @@ public sealed class PrimaryRole
             lineage);
         try
         {
-            IGuestExport guest = await environment.ServeAsync(spec, replica);
+            IGuestExport guest = await environment.ServePrimaryAsync(new(
+                spec, replica, new GuardedRecordStore(environment.RecordsOf(spec), metadata), metadata.Current.Generation, before));
             PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
             role.watching = Task.WhenAll(role.ReattachAsync(), role.WatchForEndAsync(ended));
             return role;

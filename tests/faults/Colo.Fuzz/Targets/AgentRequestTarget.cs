@@ -44,7 +44,7 @@ internal sealed class AgentRequestTarget : IFuzzTarget
         FuzzLifetime lifetime = new();
         NodeReport node = new(
             options, AgentIdentity.Open(options), new BoundAddresses(), new PoolProbe(options, NullLogger<PoolProbe>.Instance), volumes,
-            new BufferMemory(options), lifetime);
+            new BufferMemory(options), new FrontReports(), lifetime);
         service = new(
             volumes, new PrepareParser(options, ClusterAccess.Open(options)), new StatusBroadcaster(), node, lifetime, options,
             TimeProvider.System,

@@ -1,0 +1,313 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Server;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Decides who may use one open primary: the consumers that the record names, or plain NBD guests if it names none. Before it admits a
+/// front, it closes the connections that the front replaces and waits until their last request has ended.
+/// </summary>
+/// <remarks>
+/// The gate reads the record only if the newest one that it knows would refuse the caller. That is safe, because a successor is admitted
+/// only by a record that no longer names its predecessor. A new gate knows no record from before its primary was opened.
+/// </remarks>
+internal sealed class ConsumerGate : INbdExportProvider
+{
+    /// <summary>Limits the load that refused callers put on the API server.</summary>
+    private static readonly TimeSpan ShortestReadInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>How long after the open a guest's handshake waits for the record. After that, its requests wait instead.</summary>
+    private static readonly TimeSpan FirstRecordTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly ServedPrimary primary;
+    private readonly string node;
+    private readonly IClientDevice ownClient;
+    private readonly TimeProvider time;
+    private readonly NbdExportTable guestTable;
+    private readonly Task firstRecord;
+    private readonly SemaphoreSlim reading = new(1);
+    private readonly Lock guard = new();
+    private readonly List<Admission> admissions = [];
+
+    /// <summary>Completes when every connection that the gate has closed so far has no request left.</summary>
+    private Task evicted = Task.CompletedTask;
+    private volatile VolumeRecord? lastRead;
+    private volatile string? readFailure;
+    private Task<PrimaryCache?>? describing;
+    private long readAt;
+    private bool isClosed;
+
+    public ConsumerGate(ServedPrimary primary, string node, TimeProvider time)
+    {
+        (this.primary, this.node, this.time) = (primary, node, time);
+        ownClient = primary.Replica.OpenClient();
+        firstRecord = Task.WhenAny(primary.Replica.Confirmed, Task.Delay(FirstRecordTimeout, time));
+        Guests = new(Uid, primary.Replica)
+        {
+            Description = $"{primary.Spec.Namespace}/{primary.Spec.Name}",
+            DisconnectsOnShutdown = true,
+
+            // A consumer may have been admitted since this guest's lookup.
+            Connected = _ => DisconnectGuestsIfConsumed(),
+        };
+        guestTable = new(Guests);
+    }
+
+    /// <summary>A consumer has an export if it is on another node, and a link if it is on this one.</summary>
+    private sealed record Admission(string Node, long Token, NbdExport? Export, LocalLink? Link);
+
+    public string Uid => primary.Spec.Uid;
+
+    /// <summary>The export for plain NBD guests. Its metrics also count the requests of fronts.</summary>
+    public NbdExport Guests { get; }
+
+    public int Connections
+    {
+        get
+        {
+            lock (guard)
+            {
+                return admissions.Sum(a => a.Export?.Connections.Count ?? (a.Link!.HasEnded ? 0 : 1));
+            }
+        }
+    }
+
+    private VolumeRecord? Known => Newer(primary.Replica.Record, lastRead);
+
+    /// <summary>Connects the front of this node, and ends its former link.</summary>
+    /// <exception cref="IOException">The front is refused.</exception>
+    public async Task<PrimaryLink> OpenLocalAsync(FrontTarget target, CancellationToken token)
+    {
+        PrimaryCache cache = await CheckAsync(target, token);
+        LocalLink link;
+        Task replaced;
+        lock (guard)
+        {
+            RequireNamedLocked(target);
+            EvictLocked(a => a.Node == target.Consumer);
+            link = new(primary.Replica.OpenClient(), cache, Guests.Metrics);
+            AdmitLocked(new(target.Consumer, target.Token, Export: null, link));
+            replaced = evicted;
+        }
+
+        try
+        {
+            await replaced.WaitAsync(token);
+            return link;
+        }
+        catch (OperationCanceledException)
+        {
+            await link.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Returns the export of a front on another node. Each connection to it replaces the ones before it.</summary>
+    /// <exception cref="IOException">The front is refused.</exception>
+    public async Task<NbdExport> OpenRemoteAsync(FrontTarget target, CancellationToken token)
+    {
+        PrimaryCache cache = await CheckAsync(target, token);
+        NbdExport? export;
+        Task replaced;
+        lock (guard)
+        {
+            RequireNamedLocked(target);
+            EvictLocked(a => a.Node == target.Consumer && a.Export is null);
+            export = admissions.Find(a => a.Node == target.Consumer)?.Export;
+            if (export is null)
+            {
+                export = new(ConsumerGates.ExportNameOf(target), primary.Replica)
+                {
+                    Description = cache.Description,
+                    DisconnectsOnShutdown = true,
+                    Access = new(),
+                    Metrics = Guests.Metrics,
+                };
+                AdmitLocked(new(target.Consumer, target.Token, export, Link: null));
+            }
+
+            replaced = evicted;
+        }
+
+        await replaced.WaitAsync(token);
+        return export;
+    }
+
+    /// <summary>Returns why a plain NBD guest may not connect, or null.</summary>
+    public async ValueTask<string?> RefusalOfGuestAsync(CancellationToken token)
+    {
+        await firstRecord.WaitAsync(token);
+        if (Known is { Consumers.Count: > 0 })
+        {
+            await ReadAsync(token);
+        }
+
+        Task replaced;
+        lock (guard)
+        {
+            if (Known is { Consumers: [_, ..] consumers })
+            {
+                return $"the volume is in use as a block device on {string.Join(" and ", consumers.Select(c => c.Node))}. "
+                    + "Stop the pods that use it first";
+            }
+
+            EvictLocked(_ => true);
+            replaced = evicted;
+        }
+
+        await replaced.WaitAsync(token);
+        return null;
+    }
+
+    public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
+        guestTable.ListAsync(peer, cancellationToken);
+
+    /// <summary>Answers the guests on the unix socket.</summary>
+    public async ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
+        await RefusalOfGuestAsync(cancellationToken) is { } refusal
+            ? NbdExportAnswer.RefusedByPolicy(refusal)
+            : await guestTable.FindAsync(name, peer, cancellationToken);
+
+    /// <summary>Cuts the connections of all fronts. They may connect again.</summary>
+    public void Disconnect()
+    {
+        lock (guard)
+        {
+            EvictLocked(_ => true);
+        }
+    }
+
+    /// <summary>Cuts the fronts for good and waits for their running requests. Fronts repeat requests, so they need no drain.</summary>
+    public Task CloseAsync()
+    {
+        lock (guard)
+        {
+            isClosed = true;
+            EvictLocked(_ => true);
+            return Task.WhenAll(evicted, Task.Run(ownClient.End), describing ?? Task.CompletedTask);
+        }
+    }
+
+    /// <summary>The waits that come before an admission. The record may change meanwhile, so the caller checks it again.</summary>
+    private async Task<PrimaryCache> CheckAsync(FrontTarget target, CancellationToken token)
+    {
+        if (target.Term != primary.Spec.Term)
+        {
+            throw new IOException($"its replica has term {primary.Spec.Term}, not {target.Term}");
+        }
+
+        if (RefusalOf(target, Known) is not null)
+        {
+            await ReadAsync(token);
+        }
+
+        Task<PrimaryCache?> cache;
+        lock (guard)
+        {
+            RequireNamedLocked(target);
+            cache = describing ??= Task.Run(DescribeCacheAsync, CancellationToken.None);
+        }
+
+        return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
+    }
+
+    /// <summary>
+    /// A primary that has lost its cache copies the lost writes back, if its secondary is still in sync. A flush waits until that is done
+    /// or given up. Returns null if the primary ends first, because a failover may then save the writes.
+    /// </summary>
+    private async Task<PrimaryCache?> DescribeCacheAsync()
+    {
+        PrimaryCache cache = new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites);
+        return primary.Before.Life.Length == 0 || primary.Before.Life == primary.Life ? cache : await ownClient.FlushAsync() switch
+        {
+            BlockStatus.Shutdown => null,
+            BlockStatus.Ok when primary.Replica.AttachedMode is AttachMode.Recopy or AttachMode.None =>
+                cache with { RecoveredLife = primary.Before.Life },
+            _ => cache,
+        };
+    }
+
+    private string? RefusalOf(FrontTarget target, VolumeRecord? record) =>
+        record is null ? "it has not read the record yet"
+        : record.Term != target.Term || record.Primary != node ? $"the record names {record.Primary} as primary of term {record.Term}"
+        : record.ConsumerOn(target.Consumer)?.Token != target.Token
+            ? $"the record has no consumer {target.Consumer} with token {target.Token}"
+        : null;
+
+    /// <summary>Callers that wait together share one read.</summary>
+    private async Task ReadAsync(CancellationToken token)
+    {
+        long askedAt = time.GetTimestamp();
+        await reading.WaitAsync(token);
+        try
+        {
+            if (readAt > askedAt)
+            {
+                return;
+            }
+
+            if (ShortestReadInterval - time.GetElapsedTime(readAt) is { Ticks: > 0 } early)
+            {
+                await Task.Delay(early, time, token);
+            }
+
+            readAt = time.GetTimestamp();
+            VolumeRecord record = await primary.Records.ReadAsync(token) ?? throw new IOException("there is no record");
+            (lastRead, readFailure) = (Newer(lastRead, record), null);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            readFailure = e.Message;
+        }
+        finally
+        {
+            reading.Release();
+        }
+    }
+
+    private static VolumeRecord? Newer(VolumeRecord? first, VolumeRecord? second) =>
+        second is null || first?.Revision > second.Revision ? first : second;
+
+    /// <summary>Also evicts the consumers that the record no longer names.</summary>
+    private void RequireNamedLocked(FrontTarget target)
+    {
+        VolumeRecord? record = Known;
+        EvictLocked(a => record?.ConsumerOn(a.Node)?.Token != a.Token);
+        if ((isClosed ? "its replica is being closed" : RefusalOf(target, record)) is { } refusal)
+        {
+            throw new IOException(readFailure is { } failure ? $"{refusal} ({failure})" : refusal);
+        }
+    }
+
+    private void AdmitLocked(Admission admission)
+    {
+        admissions.Add(admission);
+        evicted = Task.WhenAll(evicted, Task.Run(Guests.DisconnectAllAsync));
+    }
+
+    /// <summary>Closes on another thread, because closing completes requests and so runs the code of their callers.</summary>
+    private void EvictLocked(Predicate<Admission> isReplaced)
+    {
+        foreach (Admission admission in admissions.FindAll(isReplaced))
+        {
+            admissions.Remove(admission);
+            evicted = Task.WhenAll(evicted, Task.Run(() => CloseAsync(admission)));
+        }
+    }
+
+    private static Task CloseAsync(Admission admission)
+    {
+        admission.Link?.End("the primary closed the connection");
+        return admission.Link?.Drained ?? admission.Export!.CloseAsync();
+    }
+
+    private void DisconnectGuestsIfConsumed()
+    {
+        if (Known is { Consumers.Count: > 0 })
+        {
+            _ = Guests.DisconnectAllAsync();
+        }
+    }
+}

@@ -1,0 +1,60 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using Colo.Agent.Hosting;
+using Colo.Agent.Options;
+using Colo.Nbd.Server;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The gates of this node's primaries. A front on another node opens the export "front/UID/TERM/NODE/TOKEN".</summary>
+public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
+{
+    private const string Prefix = "front";
+
+    private readonly ConcurrentDictionary<string, ConsumerGate> gates = new(StringComparer.Ordinal);
+
+    internal static string ExportNameOf(FrontTarget target) =>
+        string.Create(CultureInfo.InvariantCulture, $"{Prefix}/{target.Uid}/{target.Term}/{target.Consumer}/{target.Token}");
+
+    internal void Add(ConsumerGate gate) => gates[gate.Uid] = gate;
+
+    internal void Remove(ConsumerGate gate) => gates.TryRemove(KeyValuePair.Create(gate.Uid, gate));
+
+    /// <exception cref="IOException">This node has no open primary of the volume.</exception>
+    internal ConsumerGate Of(string uid) => gates.GetValueOrDefault(uid) ?? throw new IOException("it does not serve the volume yet");
+
+    /// <summary>Returns a provider for the fronts' exports and those of <paramref name="others"/>. It lists only the latter.</summary>
+    internal INbdExportProvider Beside(INbdExportProvider others) => new Exports(this, others);
+
+    private FrontTarget? Parse(string name) =>
+        name.Split('/') is [Prefix, var uid, var termText, { Length: > 0 } node, var tokenText]
+        && long.TryParse(termText, NumberStyles.None, CultureInfo.InvariantCulture, out long term)
+        && long.TryParse(tokenText, NumberStyles.None, CultureInfo.InvariantCulture, out long token)
+            ? new(uid, options.NodeName, term, node, token)
+            : null;
+
+    private async ValueTask<NbdExportAnswer> FindAsync(FrontTarget target, NbdPeer peer, CancellationToken token)
+    {
+        try
+        {
+            return peers.RefusalOfAgent(peer, target.Consumer) is { } refusal
+                ? NbdExportAnswer.RefusedByPolicy(refusal)
+                : NbdExportAnswer.Serve(await Of(target.Uid).OpenRemoteAsync(target, token));
+        }
+        catch (IOException e)
+        {
+            return NbdExportAnswer.RefusedByPolicy(e.Message);
+        }
+    }
+
+    private sealed class Exports(ConsumerGates gates, INbdExportProvider others) : INbdExportProvider
+    {
+        public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
+            others.ListAsync(peer, cancellationToken);
+
+        public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
+            gates.Parse(name) is { } target
+                ? gates.FindAsync(target, peer, cancellationToken)
+                : others.FindAsync(name, peer, cancellationToken);
+    }
+}

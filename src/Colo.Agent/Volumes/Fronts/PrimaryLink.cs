@@ -1,0 +1,62 @@
+using Colo.Blocks;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The primary that a front wants to use, and the grant with which it asks.</summary>
+internal sealed record FrontTarget(string Uid, string Primary, long Term, string Consumer, long Token);
+
+/// <summary>Tells a front whether the unflushed writes that an earlier link acknowledged still exist.</summary>
+/// <param name="Life">Changes when the primary's disk loses its cache, as in a power failure.</param>
+/// <param name="RecoveredLife">An earlier life whose writes the primary has copied back from its secondary, or empty.</param>
+/// <param name="MayMissWrites">The disk lost its cache while it was the secondary, and was promoted without a resync.</param>
+internal sealed record PrimaryCache(string Node, string Life, string RecoveredLife, bool MayMissWrites)
+{
+    private const string Complete = "complete";
+
+    /// <summary>The description of the NBD export.</summary>
+    public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}";
+
+    public static PrimaryCache Parse(string node, string? description) =>
+        description?.Split('/') is [var life, var recovered, var state, ..]
+            ? new(node, life, recovered, state != Complete)
+            : throw new IOException("its export has an invalid description");
+
+    public bool HasWritesOf(PrimaryCache former) =>
+        Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites;
+}
+
+/// <summary>One connection of a front to a primary. It never reconnects.</summary>
+internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsyncDisposable
+{
+    private readonly TaskCompletionSource<string> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    public PrimaryCache Cache => cache;
+
+    public long LengthBytes => lengthBytes;
+
+    /// <summary>Completes with the reason.</summary>
+    public Task<string> Ended => ended.Task;
+
+    /// <summary>Becomes true before a request fails because the link has ended. So any other error is the primary's answer.</summary>
+    public bool HasEnded => ended.Task.IsCompleted;
+
+    /// <summary>The buffer is free when the request completes. If the link has ended, the primary may still execute it.</summary>
+    public abstract ValueTask<BlockStatus> SendAsync(in FrontRequest request);
+
+    /// <summary>Fails the pending requests without waiting for the primary.</summary>
+    public void End(string reason)
+    {
+        if (ended.TrySetResult(reason))
+        {
+            Abort();
+        }
+    }
+
+    public virtual ValueTask DisposeAsync()
+    {
+        End("the front closed the connection");
+        return ValueTask.CompletedTask;
+    }
+
+    protected abstract void Abort();
+}

@@ -1,0 +1,37 @@
+using Colo.Blocks;
+using Colo.Nbd.Client;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>A front's NBD connection to a primary on another node.</summary>
+internal sealed class RemoteLink : PrimaryLink
+{
+    private readonly NbdClientDevice device;
+
+    /// <summary>Takes ownership of the device.</summary>
+    public RemoteLink(NbdClientDevice device, PrimaryCache cache)
+        : base(cache, device.LengthBytes)
+    {
+        this.device = device;
+        device.StateChanged += (_, change) => Watch(change.To);
+        Watch(device.State);
+    }
+
+    public override ValueTask<BlockStatus> SendAsync(in FrontRequest request) => request.SendTo(device);
+
+    public override async ValueTask DisposeAsync()
+    {
+        await base.DisposeAsync();
+        await device.DisposeAsync();
+    }
+
+    protected override void Abort() => device.Abort();
+
+    private void Watch(NbdClientState state)
+    {
+        if (state is NbdClientState.Failed or NbdClientState.Closed)
+        {
+            End(device.LastError?.Message ?? $"the connection is {state}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+using Colo.Agent.Cluster;
+using Colo.Agent.Options;
+using Colo.Contracts;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Opens the fronts of this node, at most one for each volume.</summary>
+public sealed class VolumeFronts(AgentOptions options, RecordStores records, PrimaryLinks links, FrontReports reports, ILoggerFactory logs)
+    : IVolumeFronts
+{
+    private readonly Lock guard = new();
+    private readonly Dictionary<string, VolumeFront> fronts = new(StringComparer.Ordinal);
+
+    public IVolumeFront Open(FrontSpec spec)
+    {
+        FrontRecord record = records.Of(spec, options.ArbiterDirectory);
+        lock (guard)
+        {
+            foreach (string disposed in fronts.Where(f => f.Value.IsDisposed).Select(f => f.Key).ToList())
+            {
+                fronts.Remove(disposed);
+            }
+
+            if (fronts.ContainsKey(spec.Uid))
+            {
+                throw new InvalidOperationException($"volume {spec.Namespace}/{spec.Name} is already open on node {options.NodeName}");
+            }
+
+            FrontNode node = new(options.NodeName, links.OpenAsync, reports, TimeProvider.System, logs.CreateLogger<VolumeFront>());
+            return fronts[spec.Uid] = VolumeFront.Start(spec, record, node);
+        }
+    }
+}
+
+/// <summary>The node of a front.</summary>
+/// <param name="ConnectAsync">Throws <see cref="IOException"/> if the primary is unreachable or refuses the front.</param>
+internal sealed record FrontNode(
+    string Name,
+    Func<FrontTarget, CancellationToken, Task<PrimaryLink>> ConnectAsync,
+    FrontReports Reports,
+    TimeProvider Time,
+    ILogger Log);
+
+/// <summary>The record of a front's volume.</summary>
+/// <param name="IsDeletedAsync">Tells a deleted volume from one whose record is lost and will be rebuilt.</param>
+internal sealed record FrontRecord(IVolumeRecordStore Store, Func<CancellationToken, Task<bool>> IsDeletedAsync);
