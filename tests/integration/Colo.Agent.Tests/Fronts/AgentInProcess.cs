@@ -1,0 +1,65 @@
+using Colo.Agent.Hosting;
+using Colo.Agent.Options;
+using Colo.Agent.Volumes;
+using Colo.Contracts;
+using Colo.Testing;
+using Grpc.Net.Client;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Colo.Agent.Tests.Fronts;
+
+/// <summary>A whole agent in the test's process, so that the test can open its fronts.</summary>
+public sealed class AgentInProcess : IAsyncDisposable
+{
+    private static readonly Lock Building = new();
+
+    private readonly WebApplication app;
+    private readonly GrpcChannel channel;
+
+    private AgentInProcess(WebApplication app, string root)
+    {
+        this.app = app;
+        channel = AgentUnderTest.OpenChannel(Path.Combine(root, "grpc.sock"));
+        Client = new(channel);
+    }
+
+    public Contracts.Agent.AgentClient Client { get; }
+
+    public IVolumeFronts Fronts => app.Services.GetRequiredService<IVolumeFronts>();
+
+    public static async Task<AgentInProcess> StartAsync(AgentCommandLine commandLine, params IEnumerable<string> extra)
+    {
+        Directory.CreateDirectory(commandLine.Root);
+        AgentInProcess agent = new(BuildWithoutConsole(commandLine.Arguments(["--retry-interval", "100ms", .. extra])), commandLine.Root);
+        await agent.app.StartAsync();
+        return agent;
+    }
+
+    public async Task<FrontStatus?> ReportOfAsync(string uid) =>
+        (await Client.StatusAsync(new StatusRequest())).Node.Fronts.SingleOrDefault(front => front.Uid == uid);
+
+    public async ValueTask DisposeAsync()
+    {
+        channel.Dispose();
+        await app.StopAsync();
+        await app.DisposeAsync();
+    }
+
+    private static WebApplication BuildWithoutConsole(IReadOnlyList<string> arguments)
+    {
+        lock (Building)
+        {
+            TextWriter console = Console.Out;
+            Console.SetOut(TextWriter.Null);
+            try
+            {
+                return AgentHost.Build(AgentOptions.Command().Read(arguments));
+            }
+            finally
+            {
+                Console.SetOut(console);
+            }
+        }
+    }
+}

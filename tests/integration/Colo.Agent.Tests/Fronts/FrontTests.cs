@@ -1,0 +1,259 @@
+using System.Security.Cryptography.X509Certificates;
+using Colo.Agent.Volumes;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+using Colo.Testing;
+using Colo.Testing.Tls;
+using static Colo.Agent.Tests.AgentPair;
+
+namespace Colo.Agent.Tests.Fronts;
+
+/// <summary>Fronts and the primary's check of consumers, on real agents with TLS.</summary>
+public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
+{
+    private const int Writes = 100;
+
+    [Theory]
+    [InlineData("x", "a")]
+    [InlineData("a", "x")]
+    [InlineData("a", "b")]
+    public async Task Writes_survive_switchovers_a_kill_and_a_failover_without_an_error(string primary, string secondary)
+    {
+        string uid = await nodes.CreateAsync(primary, secondary);
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        await using FrontGuest guest = await FrontGuest.StartAsync(front);
+        await guest.Writer.WaitForWritesAsync(Writes);
+        do
+        {
+            await nodes.SwitchOverAsync(uid);
+            await guest.Writer.WaitForWritesAsync(Writes, "writes after a switchover");
+        }
+        while (nodes.Record(uid).Primary != "a");
+
+        await nodes.A.KillAsync();
+        await nodes.A.StartAsync();
+        await guest.Writer.WaitForWritesAsync(Writes, "writes after a restart of the primary");
+
+        await nodes.A.KillAsync();
+        await nodes.FailOverAsync(uid);
+        await guest.Writer.WaitForWritesAsync(Writes, "writes after a failover");
+        await guest.Writer.VerifyAsync();
+    }
+
+    [Fact]
+    public async Task A_front_leaves_a_frozen_primary_when_the_record_names_another()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        await using FrontGuest guest = await FrontGuest.StartAsync(front);
+        await guest.Writer.WaitForWritesAsync(Writes);
+
+        await nodes.A.SignalAsync("STOP");
+        try
+        {
+            await nodes.FailOverAsync(uid);
+            await guest.Writer.WaitForWritesAsync(Writes, "writes while the former primary is frozen");
+        }
+        finally
+        {
+            await nodes.A.SignalAsync("CONT");
+        }
+
+        await Eventually.TrueAsync(async () => (await nodes.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a is fenced");
+        await guest.Writer.VerifyAsync();
+    }
+
+    [Fact]
+    public async Task A_late_write_of_a_revoked_consumer_does_not_overwrite_its_successor()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        await using IVolumeFront former = await nodes.OpenGrantedAsync("y", uid);
+        nodes.FromYToB.HoldBack();
+        Task<BlockStatus> late = former.FillAsync(0xaa);
+
+        await using IVolumeFront successor = await nodes.OpenGrantedAsync("x", uid);
+        (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        (await late).ShouldBe(BlockStatus.IoError);
+        await nodes.FromYToB.DeliverLateAsync();
+
+        await successor.ShouldHoldAsync(0xbb);
+        former.IsRevoked.ShouldBeTrue();
+        (await nodes.User("y").ReportOfAsync(uid)).ShouldBeNull();
+    }
+
+    [Fact]
+    public async Task A_late_write_of_a_former_connection_does_not_overwrite_the_resumed_front()
+    {
+        string uid = await nodes.CreateAsync("b", "a");
+        IVolumeFront former = await nodes.OpenGrantedAsync("y", uid);
+        nodes.FromYToB.HoldBack();
+        Task<BlockStatus> late = former.FillAsync(0xaa);
+        await former.DisposeAsync();
+        (await late).ShouldBe(BlockStatus.Shutdown);
+
+        await using IVolumeFront resumed = nodes.Open("y", uid, token: await former.Granted);
+        (await nodes.User("y").ReportOfAsync(uid)).ShouldNotBeNull().Token.ShouldBe(await former.Granted);
+        (await resumed.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        await nodes.FromYToB.DeliverLateAsync();
+
+        await resumed.ShouldHoldAsync(0xbb);
+    }
+
+    [Fact]
+    public async Task A_revoked_consumer_on_the_primarys_node_writes_nothing_after_its_successor_has_begun()
+    {
+        string uid = await nodes.CreateAsync("x", "a");
+        await using IVolumeFront former = await nodes.OpenGrantedAsync("x", uid);
+        (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+
+        await using IVolumeFront successor = await nodes.OpenGrantedAsync("y", uid);
+        (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+
+        (await former.FillAsync(0xcc)).ShouldBe(BlockStatus.IoError);
+        await successor.ShouldHoldAsync(0xbb);
+    }
+
+    [Fact]
+    public async Task Two_shared_consumers_see_each_others_writes_also_after_a_failover()
+    {
+        string uid = await nodes.CreateAsync("a", "x");
+        await using IVolumeFront source = await nodes.OpenGrantedAsync("x", uid, ConsumerAccess.Shared);
+        await using IVolumeFront target = await nodes.OpenGrantedAsync("y", uid, ConsumerAccess.Shared);
+        await using FrontGuest guest = await FrontGuest.StartAsync(source);
+        await guest.Writer.WaitForWritesAsync(Writes);
+
+        await nodes.A.KillAsync();
+        await nodes.FailOverAsync(uid);
+        await guest.Writer.WaitForWritesAsync(Writes);
+        await guest.Writer.PauseAsync();
+        await using FrontGuest migrated = await FrontGuest.StartAsync(target, guest.Writer.Journal);
+        await migrated.Writer.WaitForWritesAsync(Writes);
+
+        await migrated.Writer.VerifyAsync();
+        (await guest.Writer.Journal.VerifyAsync(source)).EnsureSuccess();
+    }
+
+    [Fact]
+    public async Task The_primary_admits_only_the_named_node_with_its_token_and_its_certificate_also_after_a_restart()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        long revoked = Grant("y");
+        long token = Grant("x");
+        await nodes.A.KillAsync();
+        await nodes.A.StartAsync();
+
+        await Eventually.TrueAsync(async () => await RefusalAsync("x", $"x/{token}") is null, "the consumer is admitted");
+        (await RefusalAsync("y", $"x/{token}")).ShouldNotBeNull().ShouldContain("its certificate is for y.colo-agent");
+        (await RefusalAsync("y", $"y/{revoked}")).ShouldNotBeNull().ShouldContain("the record has no consumer y");
+        (await RefusalAsync("x", $"x/{revoked}")).ShouldNotBeNull().ShouldContain("the record has no consumer x");
+
+        long Grant(string node) =>
+            nodes.Change(uid, r => r with { Consumers = [new(node, r.Revision + 1, ConsumerAccess.Exclusive)] }).Revision;
+
+        async Task<string?> RefusalAsync(string certified, string claim)
+        {
+            using X509Certificate2 certificate = nodes.Authority.Issue($"{certified}.{TestAuthority.AgentName}");
+            using X509Certificate2 authority = X509Certificate2.CreateFromPem(nodes.Authority.Pem);
+            try
+            {
+                await using NbdClientDevice disk = await NbdClient.ConnectAsync(new NbdClientOptions
+                {
+                    Endpoint = NbdEndpoint.Parse($"nbds://{nodes.A.ReplicationAddress}/front/{uid}/1/{claim}"),
+                    Tls = new() { TrustedAuthorities = [authority], ClientCertificate = certificate, VerifyServerName = false },
+                });
+                return null;
+            }
+            catch (NbdClientException e)
+            {
+                return e.Message;
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Plain_guests_are_cut_off_and_refused_while_the_record_names_a_consumer()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using GuestWriter plain = GuestWriter.Start(nodes.A.GuestUri(uid), new() { Reconnect = false });
+        await plain.WaitForWritesAsync(1);
+
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await plain.WaitForFailureAsync();
+        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(nodes.A.GuestUri(uid))))
+            .Message.ShouldContain("in use as a block device on x");
+
+        nodes.Change(uid, r => r with { Consumers = [] });
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(nodes.A.GuestUri(uid));
+        (await front.FillAsync(0xbb)).ShouldBe(BlockStatus.IoError);
+        await guest.ShouldHoldAsync(0xaa);
+    }
+
+    [Fact]
+    public async Task A_forced_failover_fails_the_front_for_good()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        await nodes.A.KillAsync();
+        Task<BlockStatus> waiting = front.FillAsync(0xaa);
+
+        await nodes.FailOverAsync(uid, isForced: true);
+
+        (await waiting).ShouldBe(BlockStatus.IoError);
+        front.Obstacle.ShouldNotBeNull().ShouldContain("Recreate the pod");
+    }
+
+    [Theory]
+    [InlineData(false, false, BlockStatus.IoError)]
+    [InlineData(false, true, BlockStatus.Ok)]
+    [InlineData(true, false, BlockStatus.Ok)]
+    public async Task A_primary_that_lost_its_cache_fails_the_front_only_if_no_copy_has_its_writes(
+        bool hasSecondary, bool isFlushed, BlockStatus expected)
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        if (!hasSecondary)
+        {
+            await nodes.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        }
+
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        (isFlushed ? await front.FlushAsync().BoundedAsync() : BlockStatus.Ok).ShouldBe(BlockStatus.Ok);
+        string life = (await nodes.A.StatusAsync(uid)).Generation;
+
+        // An agent that died during a slow flush assumes the same loss as after a power failure.
+        await nodes.A.KillAsync();
+        string memory = Directory.CreateDirectory(Path.Combine(nodes.A.BufferDirectory, "a", uid)).FullName;
+        await File.WriteAllTextAsync(Path.Combine(memory, "flush.slow"), "");
+        await nodes.A.StartAsync();
+
+        (await front.FlushAsync().BoundedAsync()).ShouldBe(expected);
+        (await nodes.A.StatusAsync(uid)).Generation.ShouldNotBe(life);
+    }
+
+    [Theory]
+    [InlineData("x")]
+    [InlineData("a")]
+    public async Task A_front_passes_every_kind_of_request_and_counts_as_a_guest(string primary)
+    {
+        string uid = await nodes.CreateAsync(primary, "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        List<BlockExtent> extents = [];
+
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        (await front.GetExtentsAsync(new(0, SizeBytes), extents).BoundedAsync()).ShouldBe(BlockStatus.Ok);
+        (await front.WriteZeroesAsync(new(0, 4096)).BoundedAsync()).ShouldBe(BlockStatus.Ok);
+        (await front.DiscardAsync(new(4096, 4096)).BoundedAsync()).ShouldBe(BlockStatus.Ok);
+        await front.ShouldHoldAsync(0);
+
+        extents.Select(e => e.Kind).ShouldBe([ExtentKind.Data, ExtentKind.Hole | ExtentKind.Zero]);
+        await Eventually.TrueAsync(
+            async () => (await nodes.Client(primary).StatusAsync(new StatusRequest { Uid = uid })).Volumes[0].Io
+                is { Write.Bytes: 4096, Read.Bytes: 4096, Zero.Requests: 1, Discard.Requests: 1 },
+            "the primary has counted the requests");
+        (await Should.ThrowAsync<Grpc.Core.RpcException>(
+            nodes.Client(primary).DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1) }).ResponseAsync))
+            .Status.Detail.ShouldContain("serves a guest");
+    }
+}

@@ -1,0 +1,192 @@
+using Colo.Agent.Volumes;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Testing;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+
+namespace Colo.Agent.Tests.Fronts;
+
+/// <summary>A front on node x with disks in memory as its primaries, and with a clock that runs only while the test waits.</summary>
+public sealed class VolumeFrontTests : IVolumeRecordStore
+{
+    private const long LengthBytes = 1 << 20;
+    private const long Token = 5;
+
+    private readonly Dictionary<string, Disk> disks = new() { ["a"] = new(), ["b"] = new() };
+    private readonly FrontReports reports = new();
+    private readonly FakeTimeProvider time = new();
+    private volatile VolumeRecord? record =
+        new("v", 1, "a", "b", SecondaryState.InSync, revision: Token, consumers: [new("x", Token, ConsumerAccess.Exclusive)]);
+    private int reads;
+
+    string IVolumeRecordStore.Location => "memory";
+
+    [Fact]
+    public async Task The_record_is_not_read_while_requests_flow()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        int before = Volatile.Read(ref reads);
+        DateTimeOffset end = time.GetUtcNow() + TimeSpan.FromSeconds(5);
+
+        await UntilAsync(() => front.WriteAsync(0, new byte[512]).IsCompletedSuccessfully && time.GetUtcNow() > end);
+
+        Volatile.Read(ref reads).ShouldBeLessThanOrEqualTo(before + 1);
+    }
+
+    [Fact]
+    public async Task A_request_that_a_local_primary_completes_at_once_allocates_nothing()
+    {
+        disks["a"] = new NullDisk();
+        await using VolumeFront front = await ConnectedAsync();
+        byte[] block = new byte[4096];
+        _ = front.WriteAsync(0, block).IsCompletedSuccessfully;
+
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        bool isCompleted = front.WriteAsync(0, block).IsCompletedSuccessfully;
+        long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+
+        (isCompleted, allocated).ShouldBe((true, 0));
+    }
+
+    [Fact]
+    public async Task A_read_that_hangs_in_the_former_primary_does_not_touch_the_callers_buffer_later()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        TaskCompletionSource hang = new();
+        disks["a"].Gate = (_, _) => hang.Task;
+        disks["a"].Content.Fill(0xaa);
+        disks["b"].Content.Fill(0xbb);
+        byte[] block = new byte[4096];
+        Task<BlockStatus> read = front.ReadAsync(0, block).AsTask();
+
+        FailOver();
+        (await CompletedAsync(read)).ShouldBe(BlockStatus.Ok);
+        hang.SetResult();
+        await UntilAsync(() => disks["a"].Reads == 1);
+
+        block.Distinct().ShouldHaveSingleItem().ShouldBe<byte>(0xbb);
+    }
+
+    [Fact]
+    public async Task A_disk_error_that_a_failover_cures_does_not_reach_the_user()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        disks["a"].Fault = (_, _) => BlockStatus.NoSpace;
+        int before = Volatile.Read(ref reads);
+        Task<BlockStatus> write = front.FillAsync(0xaa);
+        await UntilAsync(() => Volatile.Read(ref reads) > before + 2);
+
+        FailOver();
+
+        (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+        await disks["b"].ShouldHoldAsync(0xaa);
+    }
+
+    [Theory]
+    [InlineData(SecondaryState.Stale, 0, 29)]
+    [InlineData(SecondaryState.InSync, 30, 600)]
+    public async Task A_disk_error_that_no_failover_cures_reaches_the_user(SecondaryState secondary, int leastSeconds, int mostSeconds)
+    {
+        record = record! with { SecondaryState = secondary };
+        await using VolumeFront front = await ConnectedAsync();
+        disks["a"].Fault = (_, _) => BlockStatus.IoError;
+        DateTimeOffset start = time.GetUtcNow();
+
+        (await CompletedAsync(front.FillAsync(0xaa))).ShouldBe(BlockStatus.IoError);
+
+        (time.GetUtcNow() - start).TotalSeconds.ShouldBeInRange(leastSeconds, mostSeconds);
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError, "the next error does not wait for the clock");
+    }
+
+    [Fact]
+    public async Task A_new_front_does_not_take_over_the_grant_of_an_earlier_front_of_its_node()
+    {
+        await using VolumeFront front = Start(token: 0);
+        await UntilAsync(() => Volatile.Read(ref reads) > 2);
+        reports.All().ShouldBeEmpty();
+
+        record = record! with { Revision = 6, Consumers = [] };
+        await UntilAsync(() => reports.All().Count == 1);
+        record = record with { Revision = 7, Consumers = [new("x", 7, ConsumerAccess.Exclusive)] };
+
+        (await CompletedAsync(front.Granted)).ShouldBe(7);
+        reports.All().ShouldHaveSingleItem().Token.ShouldBe(7);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_record_that_is_lost_or_older_than_the_grant_revokes_nothing(bool isLost)
+    {
+        VolumeRecord current = record!;
+        record = isLost ? null : current with { Revision = Token - 1, Consumers = [] };
+        await using VolumeFront front = Start(Token);
+        Task<BlockStatus> write = front.FillAsync(0xaa);
+        await UntilAsync(() => Volatile.Read(ref reads) > 2);
+
+        record = current with { Revision = Token + 1 };
+
+        (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+    }
+
+    Task<VolumeRecord?> IVolumeRecordStore.ReadAsync(CancellationToken token)
+    {
+        Interlocked.Increment(ref reads);
+        return Task.FromResult<VolumeRecord?>(record);
+    }
+
+    Task<RecordChange> IVolumeRecordStore.TryCreateAsync(VolumeRecord first, CancellationToken token) => throw new NotSupportedException();
+
+    Task<RecordChange> IVolumeRecordStore.TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token) =>
+        throw new NotSupportedException();
+
+    Task IVolumeRecordStore.DeleteAsync(CancellationToken token) => throw new NotSupportedException();
+
+    private VolumeFront Start(long token) => VolumeFront.Start(
+        new("test", "v", "v", LengthBytes, ConsumerAccess.Exclusive, token),
+        new(this, _ => Task.FromResult(false)),
+        new("x", ConnectAsync, reports, time, NullLogger.Instance));
+
+    private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) => record?.ConsumerOn("x")?.Token == target.Token
+        ? Task.FromResult<PrimaryLink>(new LocalLink(disks[target.Primary], new(target.Primary, "life", "", MayMissWrites: false), new()))
+        : throw new IOException("refused");
+
+    private async Task<VolumeFront> ConnectedAsync()
+    {
+        VolumeFront front = Start(Token);
+        await UntilAsync(() => front.Obstacle is null);
+        return front;
+    }
+
+    private void FailOver() => record = record!.TakenOver("b", SecondaryState.Stale) with { Revision = record.Revision + 1 };
+
+    private async Task<T> CompletedAsync<T>(Task<T> task)
+    {
+        await UntilAsync(() => task.IsCompleted);
+        return await task;
+    }
+
+    private Task UntilAsync(Func<bool> condition) => Eventually.TrueAsync(
+        () =>
+        {
+            bool holds = condition();
+            time.Advance(holds ? TimeSpan.Zero : TimeSpan.FromMilliseconds(500));
+            return holds;
+        },
+        "the front gets on");
+
+    private class Disk() : MemoryDisk(VolumeFrontTests.LengthBytes), IClientDevice
+    {
+        public void End()
+        {
+        }
+    }
+
+    /// <summary>MemoryDisk allocates for each request.</summary>
+    private sealed class NullDisk : Disk, IBlockDevice
+    {
+        ValueTask<BlockStatus> IBlockDevice.WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) =>
+            new(BlockStatus.Ok);
+    }
+}
