@@ -67,6 +67,29 @@ public static class Placement
                 nodes.Count(n => n.Name != primary && n.Name != leaving)));
     }
 
+    /// <summary>Counts the nodes that could hold a volume with this spec. The volume must take no checkpoints.</summary>
+    public static PlacementCapacity Capacity(ReplicatedVolumeSpec spec, IReadOnlyList<NodeFacts> nodes)
+    {
+        NodeFilter filter = new();
+        long[][] domains =
+        [
+            .. nodes.Where(n => filter.Admits(n, spec))
+                .GroupBy(n => NodeFilter.Domain(n, spec.Placement.TopologyKey), StringComparer.Ordinal)
+                .Select(domain => domain.Select(n => n.Pools[spec.StoragePool].FreeBytes).ToArray()),
+        ];
+        if (domains.Length < 2)
+        {
+            return default;
+        }
+
+        // Each byte needs space in two domains. The sums are wide, because an agent may report any number.
+        Int128[] sums = [.. domains.Select(d => d.Aggregate(Int128.Zero, (sum, bytes) => sum + bytes))];
+        Int128 all = sums.Aggregate((left, right) => left + right);
+        return new(
+            TotalBytes: long.CreateSaturating(Int128.Min(all / 2, all - sums.Max())),
+            LargestBytes: domains.Select(d => d.Max()).OrderDescending().ElementAt(1));
+    }
+
     private static NodeFacts? BestSecondary(string uid, ReplicatedVolumeSpec spec, NodeFacts primary, IEnumerable<NodeFacts> usable)
     {
         string key = spec.Placement.TopologyKey;
@@ -127,5 +150,9 @@ public static class Placement
         }
     }
 }
+
+/// <param name="TotalBytes">Upper bound for the sum of the sizes of new volumes.</param>
+/// <param name="LargestBytes">Size of the largest new volume.</param>
+public readonly record struct PlacementCapacity(long TotalBytes, long LargestBytes);
 
 public sealed class PlacementException(string message) : Exception(message);

@@ -20,6 +20,20 @@ public sealed class PlacementTests
     }
 
     [Fact]
+    public void The_capacity_counts_only_space_that_a_second_domain_can_match()
+    {
+        ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
+        NodeFacts[] nodes =
+        [
+            Node("a", rack: "1"), Node("b", rack: "1"), Node("c", rack: "2") with { Pools = Pool(30 * Gigabyte) },
+            Node("d", rack: "3") with { Pools = Pool(20 * Gigabyte) }, Node("e", rack: "4") with { Schedulable = false },
+        ];
+
+        Placement.Capacity(spec, nodes).ShouldBe(new(TotalBytes: 50 * Gigabyte, LargestBytes: 30 * Gigabyte));
+        Placement.Capacity(spec, nodes[..2]).ShouldBe(default);
+    }
+
+    [Fact]
     public void A_node_without_the_topology_label_is_refused_by_name()
     {
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
