@@ -3,7 +3,7 @@ using ServiceType = Colo.Csi.PluginCapability.Types.Service.Types.Type;
 
 namespace Colo.Csi;
 
-/// <summary>The operator and the agents share this service, because CSI requires the same capabilities from all parts of a driver.</summary>
+/// <summary>The operator and the agents share it, because all parts of a CSI driver must report the same capabilities.</summary>
 public sealed class IdentityService : Identity.IdentityBase
 {
     private static readonly string Version = typeof(IdentityService).Assembly.GetName().Version!.ToString(3);

@@ -55,6 +55,8 @@ public sealed class ClusterWatch : IDisposable
 
     public event Action<UnreadableObject>? Unreadable;
 
+    public event Action<ResourceChange<ReplicatedVolume>>? VolumeChanged;
+
     public AgentWatcher Agents => watcher;
 
     public Task Synced => Task.WhenAll([.. volumes.Select(v => v.Synced), leases.Synced, nodes.Synced]);
@@ -98,6 +100,7 @@ public sealed class ClusterWatch : IDisposable
     {
         index.Apply(change);
         queue.Add(change.Key);
+        VolumeChanged?.Invoke(change);
     }
 
     private void OnLease(ResourceChange<V1Lease> change)

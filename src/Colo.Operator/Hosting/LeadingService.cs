@@ -2,6 +2,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Events;
 using Colo.Operator.Options;
+using Colo.Operator.Provisioning;
 using Colo.Operator.Tls;
 using Colo.Operator.Volumes;
 using k8s.Models;
@@ -20,7 +21,8 @@ internal sealed class LeadingService(
     IHostApplicationLifetime lifetime,
     TimeProvider time,
     ILogger<LeadingService> log,
-    AgentCertificateSigner? certificates = null) : BackgroundService
+    AgentCertificateSigner? certificates = null,
+    StorageControllers? storage = null) : BackgroundService
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -52,7 +54,7 @@ internal sealed class LeadingService(
     {
         await cluster.Heard.WaitAsync(token);
         log.Leads(options.Identity, options.WatchNamespaces.Count == 0 ? "all namespaces" : string.Join(", ", options.WatchNamespaces));
-        await new Controller(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log)
-            .RunAsync(token);
+        Controller volumes = new(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log);
+        await (storage is null ? volumes.RunAsync(token) : Together.RunAsync(token, volumes.RunAsync, storage.RunAsync));
     }
 }

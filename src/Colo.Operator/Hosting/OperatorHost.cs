@@ -6,6 +6,7 @@ using Colo.Operator.Cluster;
 using Colo.Operator.Events;
 using Colo.Operator.Metrics;
 using Colo.Operator.Options;
+using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
@@ -41,6 +42,7 @@ public static class OperatorHost
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
         builder.Services.AddLeadership();
+        builder.Services.AddProvisioning(options);
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
@@ -100,6 +102,24 @@ public static class OperatorHost
         services.AddSingleton<UnreachableAgents>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
+    }
+
+    private static void AddProvisioning(this IServiceCollection services, OperatorOptions options)
+    {
+        if (options.Csi)
+        {
+            services.AddSingleton<DriverVolumes>();
+            services.AddSingleton<StorageWatch>();
+            services.AddSingleton<Provisioner>();
+            services.AddSingleton<ClassPublisher>();
+            services.AddSingleton<StorageControllers>();
+        }
+
+        if (options.CsiSocket.Length > 0)
+        {
+            services.AddSingleton<ControllerService>();
+            services.AddHostedService<CsiSocket>();
+        }
     }
 
     private static void AddLeadership(this IServiceCollection services)

@@ -42,6 +42,12 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("true|false", "also serve disks over TCP; all agents then need --guest-listen")]
     public bool GuestTcp { get; init; }
 
+    [Option("true|false", "act as the controller of the CSI driver, and provision volumes for the claims of all namespaces")]
+    public bool Csi { get; init; }
+
+    [Option("FILE", "serve the CSI Controller service on this unix socket, and leave provisioning to the stock sidecar")]
+    public string CsiSocket { get; init; } = "";
+
     [OptionGroup("tls-")]
     public TlsOptions Tls { get; init; } = new();
 
@@ -61,6 +67,8 @@ public sealed class OperatorOptions : IProgramOptions
 
     public bool SignsCertificates => SigningCertificateFile.Length > 0;
 
+    public bool RunsProvisioner => Csi && CsiSocket.Length == 0;
+
     public static ProgramCommand<OperatorOptions> Command() =>
         new("colo-operator", "Manages the replicated volumes of a Kubernetes cluster.");
 
@@ -74,6 +82,16 @@ public sealed class OperatorOptions : IProgramOptions
         foreach (string name in WatchNamespaces.Where(n => !VolumeRules.IsName(n)))
         {
             yield return $"--watch-namespaces: expected namespace names, not '{name}'";
+        }
+
+        if (Csi && WatchNamespaces.Count > 0 && !WatchNamespaces.Contains(Namespace))
+        {
+            yield return $"--csi: the volumes of claims are in the namespace '{Namespace}', so --watch-namespaces must include it";
+        }
+
+        if (CsiSocket.Length > 0 && !(Csi && Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(CsiSocket)))))
+        {
+            yield return $"--csi-socket: needs --csi and a path in an existing directory, not '{CsiSocket}'";
         }
 
         if (!VolumeRules.IsName(AgentServiceAccount))

@@ -1,0 +1,43 @@
+using Colo.Csi;
+using Colo.Operator.Options;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+
+namespace Colo.Operator.Provisioning;
+
+/// <summary>
+/// Serves the CSI services on a unix socket, which only its directory protects. It is a server of its own, so that these calls cannot be
+/// reached through the metrics port.
+/// </summary>
+internal sealed class CsiSocket(ControllerService controller, OperatorOptions options, ILoggerFactory logs)
+    : IHostedService, IAsyncDisposable
+{
+    /// <summary>CSI limits a map to 4 KiB. Only the list of topologies grows, by about 100 bytes for each node.</summary>
+    private const int MaxRequestBytes = 1 << 20;
+
+    private WebApplication? server;
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        // Remove the socket of a killed operator.
+        string path = Path.GetFullPath(options.CsiSocket);
+        File.Delete(path);
+
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new() { ContentRootPath = AppContext.BaseDirectory });
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
+        {
+            // A stock sidecar exits if its connection is closed.
+            kestrel.Limits.KeepAliveTimeout = Timeout.InfiniteTimeSpan;
+            kestrel.ListenUnixSocket(path, listen => listen.Protocols = HttpProtocols.Http2);
+        });
+        builder.Services.AddSingleton(logs).AddSingleton(controller).AddGrpc(grpc => grpc.MaxReceiveMessageSize = MaxRequestBytes);
+        server = builder.Build();
+        server.MapGrpcService<IdentityService>();
+        server.MapGrpcService<ControllerService>();
+        return server.StartAsync(cancellationToken);
+    }
+
+    /// <summary>Aborts running calls at once. The caller repeats them.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) => server?.StopAsync(new CancellationToken(true)) ?? Task.CompletedTask;
+
+    public ValueTask DisposeAsync() => server?.DisposeAsync() ?? ValueTask.CompletedTask;
+}

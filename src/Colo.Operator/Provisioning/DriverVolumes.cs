@@ -1,0 +1,177 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Csi;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Options;
+using Grpc.Core;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.Provisioning;
+
+/// <summary>
+/// Creates and deletes the ReplicatedVolumes of the CSI driver, for both the CSI socket and the built-in provisioner. Every method can be
+/// repeated. A rejection is an <see cref="RpcException"/> with the code that CSI prescribes.
+/// </summary>
+internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeInventory nodes, OperatorOptions options, TimeProvider time)
+{
+    /// <summary>The driver deletes only volumes with this label.</summary>
+    public const string CreatorLabel = "colo.dev/provisioned-by";
+
+    /// <summary>NAMESPACE/NAME of the claim.</summary>
+    public const string ClaimAnnotation = "colo.dev/claim";
+
+    private const int MaxLabelLength = 63;
+
+    private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type, time);
+    private readonly ResourceClient<V1PersistentVolume> persistentVolumes = new(api, StorageResources.PersistentVolumes, time);
+
+    private IReadOnlyList<NodeFacts> Nodes => (cluster.Heard.IsCompletedSuccessfully ? nodes.Facts() : null)
+        ?? throw CsiError.Of(StatusCode.Unavailable, "The operator is starting.");
+
+    /// <summary>A new volume is not usable until its second copy is complete or has failed.</summary>
+    public static bool IsUsable(ReplicatedVolume volume) =>
+        volume is { Metadata.DeletionTimestamp: null, Status: { Phase: VolumePhase.Protected or VolumePhase.Degraded } status }
+        && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+
+    public static bool IsCreatedByDriver(ReplicatedVolume volume) =>
+        volume.Metadata.Labels?.GetValueOrDefault(CreatorLabel) == CsiDriver.Name;
+
+    /// <summary>Labels and annotation that name a claim. In a merge patch, a null removes the label of a former claim.</summary>
+    public static JsonObject ClaimMetadata(ObjectKey claim) => new()
+    {
+        ["annotations"] = new JsonObject { [ClaimAnnotation] = claim.ToString() },
+        ["labels"] = new JsonObject
+        {
+            ["colo.dev/claim-namespace"] = claim.Namespace,
+            ["colo.dev/claim-name"] = claim.Name.Length <= MaxLabelLength ? claim.Name : null,
+        },
+    };
+
+    public ObjectKey KeyOf(string name) => new(options.Namespace, name);
+
+    public Resource<ReplicatedVolume>? Cached(string name) => cluster.Volume(KeyOf(name));
+
+    public async Task<Resource<ReplicatedVolume>?> FindAsync(string name, CancellationToken token) =>
+        VolumeRules.IsName(name) ? await volumes.FindAsync(KeyOf(name), token) : null;
+
+    /// <summary>Creates the volume unless it exists. It does not wait until the volume is usable.</summary>
+    /// <param name="label">An additional label for a new volume.</param>
+    public async Task<Resource<ReplicatedVolume>> EnsureAsync(VolumeOrder order, string? label, CancellationToken token)
+    {
+        if (await FindAsync(order.Name, token) is not { } volume)
+        {
+            RequireRoom(order);
+            return await volumes.CreateAsync(options.Namespace, ToDocument(order, label), token);
+        }
+
+        if (volume.IsBeingDeleted)
+        {
+            throw CsiError.Of(StatusCode.Aborted, $"The former volume {volume.Key} is still being deleted.");
+        }
+
+        if ((IsCreatedByDriver(volume.Value) ? order.WhyUnfulfilledBy(volume.Value.Spec) : "the driver did not create it") is { } conflict)
+        {
+            throw CsiError.Of(StatusCode.AlreadyExists, $"The volume {volume.Key} exists, but {conflict}. Create the claim again.");
+        }
+
+        // A volume that names a deleted node would never be placed.
+        if (volume.Value is { Status.CurrentPrimary: "", Spec.Placement.PrimaryNode: { Length: > 0 } node } && !IsKnown(node))
+        {
+            JsonObject spec = new() { ["placement"] = new JsonObject { ["primaryNode"] = "" } };
+            return await PatchAsync(volume, new() { ["spec"] = spec }, token);
+        }
+
+        return volume;
+    }
+
+    public void RequireRoom(VolumeOrder order)
+    {
+        try
+        {
+            Placement.Choose(order.Name, order.Spec, Nodes);
+        }
+        catch (PlacementException e)
+        {
+            long largestBytes = Capacity(order.Spec).LargestBytes;
+            string remedy = largestBytes == 0
+                ? "Add nodes or space, or correct the StorageClass"
+                : $"Request at most {new ByteQuantity(largestBytes >> 20 << 20)}, or add space";
+            throw CsiError.Of(
+                StatusCode.ResourceExhausted, $"No two nodes can hold a volume of {order.Spec.Size}. {remedy}. Details: {e.Message}");
+        }
+    }
+
+    /// <summary>The result is the same for every node, because a pod needs no replica on its own node.</summary>
+    public PlacementCapacity Capacity(ReplicatedVolumeSpec spec) =>
+        Placement.Capacity(spec with { Size = new(VolumeOrder.MinBytes) }, Nodes);
+
+    /// <summary>Requests the deletion. The volume's finalizers then remove the replicas. An unknown volume is no error.</summary>
+    public async Task DeleteAsync(string name, CancellationToken token)
+    {
+        if ((await PersistentVolumesOfAsync(name, token)).FirstOrDefault(p => !p.IsDueForDeletion()) is { } user)
+        {
+            throw CsiError.Of(
+                StatusCode.FailedPrecondition,
+                $"The volume {KeyOf(name)} is kept, because the PersistentVolume {user.Metadata.Name} is in use or retained. "
+                + "Delete that PersistentVolume if you no longer need the data.");
+        }
+
+        if (await FindAsync(name, token) is not { IsBeingDeleted: false } volume)
+        {
+            return;
+        }
+
+        if (!IsCreatedByDriver(volume.Value))
+        {
+            throw CsiError.Of(
+                StatusCode.FailedPrecondition,
+                $"The volume {volume.Key} is kept, because the driver did not create it. "
+                + $"To delete it, run: kubectl delete rvol -n {options.Namespace} {name}");
+        }
+
+        await volumes.DeleteAsync(volume.Key, volume.Uid, token);
+    }
+
+    /// <summary>Reads from the API server, because a deletion must not depend on an outdated cache.</summary>
+    public async Task<IReadOnlyList<V1PersistentVolume>> PersistentVolumesOfAsync(string name, CancellationToken token) =>
+        [.. (await persistentVolumes.ListAsync(new(), token)).Items.Select(p => p.Value).Where(p => p.VolumeName() == name)];
+
+    public Task<Resource<ReplicatedVolume>> PatchAsync(Resource<ReplicatedVolume> volume, JsonObject patch, CancellationToken token)
+    {
+        // The API server rejects a change of the UID, so the patch cannot reach a successor with the same name.
+        (patch["metadata"] ??= new JsonObject())["uid"] = volume.Uid;
+        return volumes.MergePatchAsync(volume.Key, patch, null, token);
+    }
+
+    private bool IsKnown(string node) => Nodes.Any(n => n.Name == node);
+
+    private JsonObject ToDocument(VolumeOrder order, string? label)
+    {
+        JsonObject metadata = order.Claim is { } claim ? ClaimMetadata(claim) : [];
+        JsonObject labels = (metadata["labels"] ??= new JsonObject()).AsObject();
+        foreach (string empty in labels.Where(l => l.Value is null).Select(l => l.Key).ToList())
+        {
+            labels.Remove(empty);
+        }
+
+        metadata["name"] = order.Name;
+        labels[CreatorLabel] = CsiDriver.Name;
+        if (label is not null)
+        {
+            labels[label] = "true";
+        }
+
+        PlacementSpec placement = order.Spec.Placement with { PrimaryNode = IsKnown(order.PreferredNode) ? order.PreferredNode : "" };
+        return new()
+        {
+            ["apiVersion"] = ReplicatedVolume.GroupVersion,
+            ["kind"] = ReplicatedVolume.KindName,
+            ["metadata"] = metadata,
+            ["spec"] = JsonSerializer.SerializeToNode(order.Spec with { Placement = placement }, VolumeDocument.JsonOptions),
+        };
+    }
+}

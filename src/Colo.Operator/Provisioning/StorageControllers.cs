@@ -1,0 +1,20 @@
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+
+namespace Colo.Operator.Provisioning;
+
+/// <summary>The leader runs these controllers if the CSI driver is enabled.</summary>
+internal sealed class StorageControllers(
+    StorageWatch watch, Provisioner provisioner, ClassPublisher classes, TimeProvider time, ILogger<StorageControllers> log)
+{
+    public Task RunAsync(CancellationToken token) => Together.RunAsync(token, watch.RunAsync, ReconcileAsync);
+
+    private async Task ReconcileAsync(CancellationToken token)
+    {
+        await watch.Synced.WaitAsync(token);
+        await Task.WhenAll(ControlAsync(watch.Volumes, provisioner, token), ControlAsync(watch.Classes, classes, token));
+    }
+
+    private Task ControlAsync(WorkQueue queue, IReconciler reconciler, CancellationToken token) =>
+        new Controller(queue, reconciler, new ControllerOptions { Name = queue.Name }, time, log).RunAsync(token);
+}

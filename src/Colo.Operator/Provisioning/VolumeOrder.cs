@@ -1,0 +1,94 @@
+using System.Security.Cryptography;
+using System.Text;
+using Colo.Contracts;
+using Colo.Csi;
+using Colo.Kubernetes;
+using Grpc.Core;
+
+namespace Colo.Operator.Provisioning;
+
+/// <summary>A valid request for a volume.</summary>
+/// <param name="Name">The name of the ReplicatedVolume, which is also its CSI volume ID.</param>
+/// <param name="LimitBytes">The largest size that satisfies the request.</param>
+/// <param name="PreferredNode">The node of the first pod. Empty if there is none yet.</param>
+internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long LimitBytes, string PreferredNode, ObjectKey? Claim)
+{
+    /// <summary>A smaller ext4 filesystem would consist mostly of its journal.</summary>
+    public const long MinBytes = 16 << 20;
+
+    public const string NoDataSource = "This version cannot fill a volume from a snapshot or another volume. "
+        + "Create the claim again without dataSource, and copy the data with a pod.";
+
+    public const string NoAttributesClass =
+        "A VolumeAttributesClass is not supported. Create the claim again without volumeAttributesClassName.";
+
+    /// <summary>mkfs.xfs rejects a smaller device.</summary>
+    private const long MinXfsBytes = 300 << 20;
+
+    private const long DefaultBytes = 1 << 30;
+
+    /// <summary>The size of a volume is a multiple of this.</summary>
+    private const long GrainBytes = 4096;
+
+    /// <summary>The size that the caller needs. <see cref="Spec"/> may round it up.</summary>
+    public long RequiredBytes { get; private init; }
+
+    /// <exception cref="RpcException">The driver can never fulfil the request.</exception>
+    public static VolumeOrder Parse(CreateVolumeRequest request)
+    {
+        string? fault = request.Name.Length == 0 ? "The name of the volume is missing."
+            : request.VolumeCapabilities.Count == 0 ? "The volume capabilities are missing."
+            : request.VolumeContentSource is not null ? NoDataSource
+            : request.MutableParameters.Count > 0 ? NoAttributesClass
+            : WhyUnsupported(request.VolumeCapabilities);
+        if (fault is not null)
+        {
+            throw CsiError.Invalid(fault);
+        }
+
+        CapacityRange range = request.CapacityRange ?? new();
+        if (range.RequiredBytes < 0 || range.LimitBytes < 0)
+        {
+            throw CsiError.Invalid("The capacity range must not be negative.");
+        }
+
+        long limitBytes = range.LimitBytes == 0 ? long.MaxValue : range.LimitBytes;
+        bool isXfs = request.VolumeCapabilities.Any(c => c.Mount?.FsType == VolumeCapabilities.Xfs);
+        ByteQuantity size = ChooseSize(range.RequiredBytes, limitBytes, isXfs ? MinXfsBytes : MinBytes);
+        Topology? preferred = request.AccessibilityRequirements?.Preferred.FirstOrDefault();
+        string node = preferred?.Segments.GetValueOrDefault(CsiDriver.TopologyKey) ?? "";
+        ObjectKey? claim = request.Parameters.TryGetValue(ClassParameters.ClaimNamespace, out string? claimNamespace)
+            && request.Parameters.TryGetValue(ClassParameters.ClaimName, out string? claimName)
+            ? new ObjectKey(claimNamespace, claimName)
+            : null;
+        return new(ToVolumeName(request.Name), ClassParameters.ToSpec(request.Parameters, size), limitBytes, node, claim)
+        {
+            RequiredBytes = range.RequiredBytes,
+        };
+    }
+
+    public static string? WhyUnsupported(IEnumerable<VolumeCapability> capabilities) =>
+        capabilities.Select(VolumeCapabilities.WhyUnsupported).FirstOrDefault(reason => reason is not null);
+
+    /// <summary>Returns null if an existing volume with this spec fulfils the request.</summary>
+    public string? WhyUnfulfilledBy(ReplicatedVolumeSpec existing) =>
+        existing.Size.Bytes < RequiredBytes || existing.Size.Bytes > LimitBytes ? $"it has the size {existing.Size}"
+        : ClassParameters.FirstDifference(existing, Spec) is { } parameter ? $"it has another value of {parameter}"
+        : null;
+
+    private static ByteQuantity ChooseSize(long requiredBytes, long limitBytes, long minBytes)
+    {
+        long wantedBytes = requiredBytes > 0 ? requiredBytes : Math.Min(DefaultBytes, limitBytes / GrainBytes * GrainBytes);
+
+        // The upper bound only prevents an overflow. The rules of the spec reject such a size.
+        ByteQuantity size = new((Math.Clamp(wantedBytes, minBytes, ByteQuantity.MaxPlainBytes) + GrainBytes - 1) / GrainBytes * GrainBytes);
+        return size.Bytes <= limitBytes
+            ? size
+            : throw CsiError.Of(
+                StatusCode.OutOfRange, $"The volume needs {size}, which is above the storage limit. Raise or remove the limit.");
+    }
+
+    /// <summary>CSI allows any text as a name. Kubernetes uses pvc-UID, which stays as it is.</summary>
+    private static string ToVolumeName(string name) =>
+        VolumeRules.IsName(name) ? name : "csi-" + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)).AsSpan(..20));
+}
