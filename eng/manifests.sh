@@ -27,11 +27,14 @@ main() {
   render serviceaccounts.yaml rbac/serviceaccounts.yaml
   render rbac-operator.yaml rbac/operator.yaml --set tls.mode=certManager
   render rbac-agent.yaml rbac/agent.yaml --set tls.mode=certManager
+  render rbac-csi.yaml rbac/csi.yaml
+  render csi-driver.yaml csi/driver.yaml
   render rbac-people.yaml rbac/people.yaml
   render operator-deployment.yaml manager/deployment.yaml --set tls.mode=certManager
   render poddisruptionbudget.yaml manager/poddisruptionbudget.yaml
   render agent-daemonset.yaml agent/daemonset.yaml --set tls.mode=certManager
   render admission-policy.yaml admission/policy.yaml
+  render csi-policy.yaml admission/csi-policy.yaml
   render tls-certmanager.yaml certmanager/certificates.yaml --set tls.mode=certManager
   render podmonitor.yaml monitoring/podmonitor.yaml --set monitoring.podMonitor.enabled=true
   render prometheusrule.yaml monitoring/prometheusrule.yaml --set monitoring.prometheusRule.enabled=true

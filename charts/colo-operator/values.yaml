@@ -91,6 +91,23 @@ agent:
 # The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
 csi:
   enabled: true
+  # builtin: the operator provisions volumes. sidecars: the stock external-provisioner does, in the operator's pod.
+  controllers: builtin            # builtin | sidecars
+  provisionerSidecar:             # only for sidecars
+    image: registry.k8s.io/sig-storage/csi-provisioner:v5.2.0
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+  # Kubernetes does not allow changes to the last three settings. Delete the StorageClass before such an upgrade. Its volumes stay.
+  storageClass:
+    create: true
+    name: colo
+    default: false                # true: claims without a class use this one
+    mountOptions: []
+    reclaimPolicy: Delete         # Delete | Retain
+    volumeBindingMode: WaitForFirstConsumer   # Immediate creates the volume before the pod's node is known
+    # Fields of a volume's spec, such as {storagePool: fast, resync.maxBytesPerSecond: "100000000", csi.storage.k8s.io/fstype: xfs}.
+    # The default of storagePool is the first of agent.pools.
+    parameters: {}
 
 serviceAccounts:
   operator: {name: "", annotations: {}}

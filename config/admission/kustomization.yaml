@@ -1,3 +1,4 @@
 # For Kubernetes 1.30 and later.
 resources:
   - policy.yaml
+  - csi-policy.yaml

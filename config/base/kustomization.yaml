@@ -3,5 +3,6 @@ namespace: colo-system
 resources:
   - namespace.yaml
   - ../rbac
+  - ../csi
   - ../manager
   - ../agent

@@ -52,6 +52,7 @@ spec:
             - --leader-lease=6s
             - --deletion-grace=5m
             - --workers=32
+            - --csi=true
             - --log-format=json
             - --tls-certificate-file=/etc/colo/tls/tls.crt
             - --tls-key-file=/etc/colo/tls/tls.key

@@ -2,4 +2,5 @@ resources:
   - serviceaccounts.yaml
   - operator.yaml
   - agent.yaml
+  - csi.yaml
   - people.yaml

@@ -76,6 +76,10 @@ annotations:
 {{- if and (include "colo-operator.hasTls" .) (or .Values.tls.agentHostPath (include "colo-operator.signsAgents" .)) }}true{{ end -}}
 {{- end -}}
 
+{{- define "colo-operator.hasSidecars" -}}
+{{- if and .Values.csi.enabled (eq .Values.csi.controllers "sidecars") }}true{{ end -}}
+{{- end -}}
+
 {{- define "colo-operator.hasTls" -}}
 {{- if ne .Values.tls.mode "none" }}true{{ end -}}
 {{- end -}}

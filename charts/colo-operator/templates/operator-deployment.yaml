@@ -50,7 +50,7 @@ spec:
             - --namespace=$(POD_NAMESPACE)
             - --identity=$(POD_NAME)@$(NODE_NAME)
             {{- with .Values.operator.watchNamespaces }}
-            - --watch-namespaces={{ join "," . }}
+            - --watch-namespaces={{ join "," (ternary (append . $.Release.Namespace | uniq) . $.Values.csi.enabled) }}
             {{- end }}
             - --metrics-listen=0.0.0.0:{{ .Values.operator.port }}
             - --leader-elect=true
@@ -59,6 +59,12 @@ spec:
             - --workers={{ .Values.operator.workers }}
             {{- if .Values.agent.guestTcp.enabled }}
             - --guest-tcp=true
+            {{- end }}
+            {{- if .Values.csi.enabled }}
+            - --csi=true
+            {{- end }}
+            {{- if include "colo-operator.hasSidecars" . }}
+            - --csi-socket=/csi/csi.sock
             {{- end }}
             - --log-format={{ .Values.operator.logFormat }}
             {{- if include "colo-operator.hasTls" . }}
@@ -114,9 +120,42 @@ spec:
             {{- if include "colo-operator.signsAgents" . }}
             - {name: authority, mountPath: /etc/colo/authority, readOnly: true}
             {{- end }}
+        {{- if include "colo-operator.hasSidecars" . }}
+            - {name: csi, mountPath: /csi}
+        - name: csi-provisioner
+          image: {{ .Values.csi.provisionerSidecar.image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - --csi-address=/csi/csi.sock
+            - --timeout=60s
+            - --leader-election
+            - --default-fstype=ext4
+            - --extra-create-metadata       # passes the claim's name
+            - --strict-topology             # passes only the selected node
+            - --immediate-topology=false
+            - --enable-capacity
+            - --capacity-ownerref-level=2   # the Deployment owns the CSIStorageCapacity objects
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            {{- toYaml .Values.csi.provisionerSidecar.resources | nindent 12 }}
+          volumeMounts:
+            - {name: csi, mountPath: /csi}
+        {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
+        {{- if include "colo-operator.hasSidecars" . }}
+        - name: csi
+          emptyDir: {}
+        {{- end }}
         {{- if include "colo-operator.hasTls" . }}
         - name: tls
           secret:

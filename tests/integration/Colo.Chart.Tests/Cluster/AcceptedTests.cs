@@ -22,7 +22,7 @@ public sealed class AcceptedTests(InstalledChart cluster)
     public async Task Unusual_values_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(
         Version,
         "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none", "--set", "agent.memoryBuffer.type=emptyDir",
-        "--set", "operator.replicas=1",
+        "--set", "operator.replicas=1", "--set", "csi.controllers=sidecars",
         "--set", "podDisruptionBudget.maxUnavailable=50%", "--set", "imagePullSecrets[0].name=pull", "--set", "priorityClassName=high",
         "--set-json", """agent.tolerations=[{"key":"a","operator":"Equal","value":"b","effect":"NoSchedule"}]""",
         "--set-json", """agent.securityContext={"seLinuxOptions":{"type":"spc_t"}}""")).EnsureSuccess());
@@ -55,10 +55,12 @@ public sealed class AcceptedTests(InstalledChart cluster)
         }
     }
 
-    [Fact]
-    public async Task The_samples_are_accepted() =>
+    [Theory]
+    [InlineData("volume.yaml")]
+    [InlineData("claim.yaml")]
+    public async Task The_samples_are_accepted(string sample) =>
         (await cluster.Admin.RunAsync(
-            "apply", "--dry-run=server", "-n", "default", "-f", Path.Combine(Built.Repository, "config", "samples", "volume.yaml")))
+            "apply", "--dry-run=server", "-n", "default", "-f", Path.Combine(Built.Repository, "config", "samples", sample)))
             .EnsureSuccess();
 
     [Fact]

@@ -19,7 +19,7 @@ public sealed class RenderTests
     [InlineData("v1.30.1+k3s1")]
     [InlineData("v1.31.14-gke.2700")]
     public async Task Every_supported_cluster_gets_the_admission_policies(string version) =>
-        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(4);
+        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(5);
 
     [Fact]
     public async Task An_unsupported_cluster_is_refused() =>
@@ -34,7 +34,7 @@ public sealed class RenderTests
             JsonNode labels = manifest.Content["metadata"]!["labels"].ShouldNotBeNull(manifest.Id);
             ((string?)labels["app.kubernetes.io/name"]).ShouldBe("colo-operator", manifest.Id);
             ((string?)labels["team"]).ShouldBe("storage", manifest.Id);
-            bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding"
+            bool isClusterWide = manifest.Kind is "ClusterRole" or "ClusterRoleBinding" or "CSIDriver" or "StorageClass"
                 || manifest.Kind.StartsWith("ValidatingAdmissionPolicy", StringComparison.Ordinal);
             ((string?)manifest.Content["metadata"]!["namespace"]).ShouldBe(isClusterWide ? null : ColoChart.Namespace, manifest.Id);
         }

@@ -1,0 +1,38 @@
+{{- if .Values.csi.enabled }}
+apiVersion: storage.k8s.io/v1
+kind: CSIDriver
+metadata:
+  name: csi.colo.dev
+  {{- include "colo-operator.metadata" (list . "csi") | nindent 2 }}
+spec:
+  # The volume's record enforces the single writer, so there is no VolumeAttachment that could get stuck.
+  attachRequired: false
+  podInfoOnMount: false
+  fsGroupPolicy: File
+  storageCapacity: true
+  volumeLifecycleModes: [Persistent]
+{{- with .Values.csi.storageClass }}
+{{- if .create }}
+{{- $metadata := include "colo-operator.metadata" (list $ "csi") | fromYaml }}
+{{- if .default }}
+{{- $_ := set $metadata "annotations" (merge (dict "storageclass.kubernetes.io/is-default-class" "true") (default dict $metadata.annotations)) }}
+{{- end }}
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: {{ .name }}
+  {{- toYaml $metadata | nindent 2 }}
+provisioner: csi.colo.dev
+reclaimPolicy: {{ .reclaimPolicy }}
+volumeBindingMode: {{ .volumeBindingMode }}
+allowVolumeExpansion: false
+parameters:
+  {{- toYaml (merge (dict) .parameters (dict "storagePool" (first $.Values.agent.pools).name)) | nindent 2 }}
+{{- with .mountOptions }}
+mountOptions:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,91 @@
+{{- if and .Values.rbac.create .Values.csi.enabled }}
+{{- $sidecars := include "colo-operator.hasSidecars" . }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-csi
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [list, watch]
+  - apiGroups: [cdi.kubevirt.io]
+    resources: [storageprofiles]
+    verbs: [get, patch]
+  {{- if $sidecars }}
+  # The sidecar removes the selected node from a claim that did not fit.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [update]
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses, csinodes]
+    verbs: [get, list, watch]
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-csi
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ include "colo-operator.fullname" . }}-csi
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+---
+# The operator creates and deletes volumes only in its own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-csi
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumes]
+    verbs: [create, delete]
+  {{- if $sidecars }}
+  - apiGroups: [storage.k8s.io]
+    resources: [csistoragecapacities]
+    verbs: [get, list, watch, create, update, patch, delete]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [csi-colo-dev]
+    verbs: [update]
+  # The sidecar follows the owners of its pod to the Deployment.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get]
+  - apiGroups: [apps]
+    resources: [replicasets]
+    verbs: [get]
+  {{- else }}
+  - apiGroups: [storage.k8s.io]
+    resources: [csistoragecapacities]
+    verbs: [get, create, patch]
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-csi
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ include "colo-operator.fullname" . }}-csi
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+{{- end }}

@@ -1,0 +1,83 @@
+# Generated from charts/colo-operator/templates/rbac-csi.yaml by `make manifests`. Do not edit.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: colo-operator-csi
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
+    verbs: [list, watch]
+  - apiGroups: [cdi.kubevirt.io]
+    resources: [storageprofiles]
+    verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: colo-operator-csi
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: colo-operator-csi
+subjects:
+  - kind: ServiceAccount
+    name: colo-operator
+    namespace: colo-system
+---
+# The operator creates and deletes volumes only in its own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: colo-operator-csi
+  namespace: colo-system
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+rules:
+  - apiGroups: [colo.dev]
+    resources: [replicatedvolumes]
+    verbs: [create, delete]
+  - apiGroups: [storage.k8s.io]
+    resources: [csistoragecapacities]
+    verbs: [get, create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: colo-operator-csi
+  namespace: colo-system
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: colo-operator-csi
+subjects:
+  - kind: ServiceAccount
+    name: colo-operator
+    namespace: colo-system
