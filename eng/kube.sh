@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Provides the Kubernetes programs that tests run, and prints their folder:
 #
-#   eng/kube.sh            kube-apiserver, etcd, kubectl and helm (what `make test` needs)
-#   eng/kube.sh cluster    also kube-controller-manager, kube-scheduler and kubelet (what `make e2e` needs)
+#   eng/kube.sh            kube-apiserver, kube-controller-manager, etcd, kubectl and helm (what `make test` needs)
+#   eng/kube.sh cluster    also kube-scheduler and kubelet (what `make e2e` needs)
 #
 # Programs in $KUBEBUILDER_ASSETS come first. etcd is otherwise the machine's own (eng/deps.sh installs it). micromamba installs the others
 # once from conda-forge into the cache (COLO_KUBE_CACHE, default ~/.cache/colo-operator/kube).
@@ -47,10 +47,10 @@ link() {
 }
 
 main() {
-  local programs=(kube-apiserver etcd kubectl helm) program folder
+  local programs=(kube-apiserver kube-controller-manager etcd kubectl helm) program folder
   case ${1:-} in
     "") ;;
-    cluster) programs+=(kube-controller-manager kube-scheduler kubelet) ;;
+    cluster) programs+=(kube-scheduler kubelet) ;;
     *) die "usage: eng/kube.sh [cluster]" ;;
   esac
   # One folder of links, so that a test needs one path only. Checkouts with other versions or assets get their own.

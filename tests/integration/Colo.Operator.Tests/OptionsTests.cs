@@ -39,6 +39,18 @@ public sealed class OptionsTests
     }
 
     [Fact]
+    public void The_socket_for_the_sidecar_switches_the_built_in_provisioner_off()
+    {
+        Read("--namespace=colo", "--csi").RunsProvisioner.ShouldBeTrue();
+        Read("--namespace=colo", "--csi", "--csi-socket=/tmp/csi.sock").RunsProvisioner.ShouldBeFalse();
+    }
+
+    [Fact]
+    public void The_CSI_driver_needs_an_operator_that_watches_its_own_namespace() =>
+        Should.Throw<OptionsException>(() => Read("--namespace=colo", "--csi", "--watch-namespaces=vms")).Message
+            .ShouldContain("--watch-namespaces must include it");
+
+    [Fact]
     public void Namespaces_are_a_list_and_guest_tcp_alone_says_true()
     {
         OperatorOptions options = Read("--namespace", "colo", "--watch-namespaces", "vms, db", "--guest-tcp");

@@ -25,15 +25,20 @@ internal sealed class MortalOperator : IAsyncDisposable
 
     public Mortality Mortality { get; }
 
-    public static async Task<MortalOperator> StartAsync(ColoCluster cluster, int steps)
+    /// <param name="isStep">If set, only these writes to the API server count as steps. It gets "METHOD PATH".</param>
+    public static async Task<MortalOperator> StartAsync(
+        ColoCluster cluster, int steps, Func<string, bool>? isStep = null, params IReadOnlyList<string> more)
     {
         Mortality mortality = new(steps);
-        string[] arguments = cluster.OperatorArguments($"--metrics-listen=127.0.0.1:{LoopbackPort.FindFree()}");
+        string[] arguments = cluster.OperatorArguments([$"--metrics-listen=127.0.0.1:{LoopbackPort.FindFree()}", .. more]);
         WebApplication app = OperatorHost.Build(OperatorOptions.Command().Read(arguments), services =>
         {
             services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(
-                Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality)));
-            services.AddSingleton<IAgents>(s => new MortalAgents(s.GetRequiredService<AgentWatcher>(), mortality));
+                Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality, isStep ?? IsVolumeWrite)));
+            if (isStep is null)
+            {
+                services.AddSingleton<IAgents>(s => new MortalAgents(s.GetRequiredService<AgentWatcher>(), mortality));
+            }
         });
         await app.StartAsync();
         return new(app, mortality);
@@ -54,6 +59,8 @@ internal sealed class MortalOperator : IAsyncDisposable
 
         await app.DisposeAsync();
     }
+
+    private static bool IsVolumeWrite(string request) => request.Contains("/replicatedvolumes/", StringComparison.Ordinal);
 }
 
 /// <summary>Counts steps, and blocks all callers forever after the last one.</summary>
@@ -91,13 +98,13 @@ internal sealed class Mortality(int steps)
     }
 }
 
-internal sealed class MortalHandler(Mortality mortality) : DelegatingHandler
+internal sealed class MortalHandler(Mortality mortality, Func<string, bool> isStep) : DelegatingHandler
 {
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
-        if (request.Method != HttpMethod.Get && request.RequestUri!.AbsolutePath.Contains("/replicatedvolumes/", StringComparison.Ordinal))
+        string name = $"{request.Method} {request.RequestUri!.AbsolutePath}";
+        if (request.Method != HttpMethod.Get && isStep(name))
         {
-            string name = $"{request.Method} {request.RequestUri.AbsolutePath}";
             return await mortality.StepAsync(name, () => base.SendAsync(request, cancellationToken), cancellationToken);
         }
 

@@ -163,7 +163,8 @@ public sealed class ColoCluster : IAsyncDisposable
                 "--set", "crds.install=false",
                 "--set", "serviceAccounts.operator.name=colo-operator", "--set", "serviceAccounts.agent.name=colo-agent",
                 "--show-only", "templates/serviceaccounts.yaml", "--show-only", "templates/rbac-operator.yaml",
-                "--show-only", "templates/rbac-agent.yaml",
+                "--show-only", "templates/rbac-agent.yaml", "--show-only", "templates/rbac-csi.yaml",
+                "--show-only", "templates/csi-policy.yaml",
             ]);
         await Admin.ApplyAsync(chart.EnsureSuccess());
         OperatorKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-operator");

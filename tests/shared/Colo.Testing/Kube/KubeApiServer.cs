@@ -82,6 +82,11 @@ public sealed class KubeApiServer : IAsyncDisposable
         }
     }
 
+    /// <summary>Runs these controllers of kube-controller-manager until the result is disposed.</summary>
+    public async Task<IAsyncDisposable> StartControllersAsync(params IReadOnlyList<string> controllers) => KubeProcess.Start(
+        await KubePrograms.PathOfAsync("kube-controller-manager"),
+        ["--kubeconfig=" + AdminKubeconfig, "--controllers=" + string.Join(',', controllers), "--leader-elect=false", "--secure-port=0"]);
+
     public Kubectl KubectlFor(string kubeconfig) => new(kubeconfig, directory.File("kubectl-cache"));
 
     /// <summary>A kubeconfig with a client certificate; what it may do is up to RBAC.</summary>

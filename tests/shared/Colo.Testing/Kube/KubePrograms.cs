@@ -14,7 +14,7 @@ public static class KubePrograms
     private static readonly Lazy<Task<string>> Folder = new(() => RunScriptAsync("kube.sh"));
     private static readonly Lazy<Task<string>> CustomResourceServer = new(() => RunScriptAsync("crdserver", "build.sh"));
 
-    /// <summary>kube-apiserver, etcd, kubectl, helm.</summary>
+    /// <summary>kube-apiserver, kube-controller-manager, etcd, kubectl, helm.</summary>
     /// <exception cref="InvalidOperationException">The script failed.</exception>
     /// <exception cref="FileNotFoundException">The script does not provide this program.</exception>
     public static async Task<string> PathOfAsync(string program)

@@ -1,0 +1,388 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using static Colo.Operator.Tests.Provisioning.StorageCluster;
+
+namespace Colo.Operator.Tests.Provisioning;
+
+/// <summary>Kubernetes binds and releases the claims. The tests only take the scheduler's place.</summary>
+[Collection<SharedStorageCluster>]
+public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
+{
+    private const string Claims = "/api/v1/namespaces/default/persistentvolumeclaims";
+    private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
+    private const string Late = """ "volumeBindingMode": "WaitForFirstConsumer" """;
+    private const string Retain = """ "reclaimPolicy": "Retain" """;
+
+    /// <summary>The name of this test's claim and class.</summary>
+    private readonly string name = cluster.NewName();
+    private string volume = "";
+
+    private string Claim => $"{Claims}/{name}";
+
+    private string Volume => $"{VolumesPath}/{volume}";
+
+    private string PersistentVolume => $"{PersistentVolumesPath}/{volume}";
+
+    public async ValueTask InitializeAsync() => await RunOperatorAsync();
+
+    [Fact]
+    public async Task A_claim_gets_a_protected_volume_and_its_deletion_leaves_nothing()
+    {
+        await CreateClaimAsync(
+            """
+            "mountOptions": ["noatime"],
+            "parameters": {"resync.maxBytesPerSecond": "1000000", "verify.interval": "12h", "csi.storage.k8s.io/fstype": "xfs"}
+            """);
+        await BoundAsync();
+
+        ReplicatedVolume created = await ReadVolumeAsync();
+        created.Status!.Phase.ShouldBe(VolumePhase.Protected);
+        created.Spec.Size.ShouldBe(ByteQuantity.FromMebibytes(300), "the minimum of XFS");
+        created.Spec.Resync.MaxBytesPerSecond.ShouldBe(1000000);
+        created.Spec.Verify.Interval.Value.ShouldBe(TimeSpan.FromHours(12));
+        created.Spec.EffectiveRecoveryPoint.ShouldBe(RecoveryPoint.LatestWrite);
+        created.Metadata.Annotations!["colo.dev/claim"].ShouldBe($"default/{name}");
+        created.Metadata.Labels!["colo.dev/claim-name"].ShouldBe(name);
+        JsonNode spec = (await cluster.GetAsync(PersistentVolume))["spec"]!;
+        spec["csi"]!.ToJsonString().ShouldBe($$"""{"driver":"csi.colo.dev","volumeHandle":"{{volume}}","fsType":"xfs"}""");
+        ((string?)spec["capacity"]!["storage"]).ShouldBe("300Mi");
+        ((string?)spec["mountOptions"]![0]).ShouldBe("noatime");
+        spec["nodeAffinity"].ShouldBeNull();
+
+        await cluster.DeleteAsync(Claim);
+        await NothingIsLeftAsync();
+        cluster.Colo.Agents.Values.ShouldAllBe(a => !Directory.Exists(Path.Combine(a.PoolDirectory, created.Metadata.Uid!)));
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public async Task A_claim_that_waits_for_its_pod_gets_the_primary_on_the_selected_node(string letter)
+    {
+        await CreateClaimAsync(Late);
+        await EventAsync(name, "waiting for first consumer");
+        (await cluster.FindAsync(Volume)).ShouldBeNull();
+
+        await SelectNodeAsync(cluster.Colo.Node(letter));
+        await BoundAsync();
+        (await ReadVolumeAsync()).Status!.CurrentPrimary.ShouldBe(cluster.Colo.Node(letter));
+    }
+
+    [Fact]
+    public async Task A_claim_whose_selected_node_is_gone_gets_a_volume_on_other_nodes()
+    {
+        await CreateClaimAsync(Late);
+        await SelectNodeAsync("gone");
+        await BoundAsync();
+    }
+
+    [Fact]
+    public async Task A_shared_block_claim_gets_ReadWriteMany_as_the_mode_that_the_kubelet_passes_on()
+    {
+        await CreateClaimAsync(claim: """ "volumeMode": "Block", "accessModes": ["ReadWriteOnce", "ReadWriteMany"] """, size: "0.02Gi");
+        await BoundAsync();
+
+        JsonNode spec = (await cluster.GetAsync(PersistentVolume))["spec"]!;
+        ((string?)spec["accessModes"]![0]).ShouldBe("ReadWriteMany");
+        spec["csi"]!["fsType"].ShouldBeNull();
+        (await ReadVolumeAsync()).Spec.Size.Bytes.ShouldBe(5243 * 4096, "0.02Gi, rounded up");
+    }
+
+    [Theory]
+    [InlineData(""" "parameters": {"pool": "a"} """, "", "16Mi", "'pool' of the StorageClass is unknown (allowed: storagePool, ")]
+    [InlineData(""" "parameters": {"mode": "Colo"} """, "", "16Mi", "'mode' of the StorageClass is not allowed, because")]
+    [InlineData(""" "parameters": {"verify.interval": "1s"} """, "", "16Mi", "'verify.interval' of the StorageClass must be 0")]
+    [InlineData(""" "parameters": {"failover.policy": "x"} """, "", "16Mi", "'x' is not one of Automatic, Manual")]
+    [InlineData(""" "parameters": {"storagePool": "fast"} """, "", "16Mi", "has no storage pool 'fast'")]
+    [InlineData(""" "parameters": {"placement.nodeSelector": "a=b, c=d"} """, "", "16Mi", "without a=b, c=d")]
+    [InlineData(""" "parameters": {"csi.storage.k8s.io/fstype": "btrfs"} """, "", "16Mi", "'btrfs' is not supported. Use a StorageClass")]
+    [InlineData("", "", "60Ti", "No two nodes can hold a volume of 60Ti. Request at most ")]
+    [InlineData(Late, "", "60Ti", "No two nodes can hold a volume of 60Ti. Request at most ")]
+    [InlineData("", "", "1e400", "The size must be at most 64Ti")]
+    [InlineData("", """ "accessModes": ["ReadWriteMany"] """, "16Mi", "ReadWriteMany needs volumeMode Block")]
+    [InlineData("", """ "accessModes": ["ReadOnlyMany"] """, "16Mi", "Use ReadWriteOnce")]
+    [InlineData("", """ "dataSource": {"kind": "PersistentVolumeClaim", "name": "a"} """, "16Mi", "again without dataSource,")]
+    [InlineData("", """ "dataSourceRef": {"apiGroup": "a.example", "kind": "Image", "name": "a"} """, "16Mi", "populator for Image")]
+    [InlineData("", """ "selector": {"matchLabels": {"a": "b"}} """, "16Mi", "again without spec.selector")]
+    public async Task A_claim_that_cannot_be_served_gets_an_Event_and_no_volume(string storageClass, string claim, string size, string text)
+    {
+        await CreateClaimAsync(storageClass, claim, size);
+        await EventAsync(name, text);
+        (await cluster.FindAsync(Volume)).ShouldBeNull();
+        await cluster.DeleteAsync(Claim);
+    }
+
+    [Fact]
+    public async Task A_waiting_claim_is_served_when_its_class_is_corrected()
+    {
+        await CreateClaimAsync(""" "parameters": {"pool": "default"} """);
+        await EventAsync(name, "is unknown");
+        await cluster.DeleteAsync($"{Classes}/{name}");
+        await CreateClassAsync("");
+        await BoundAsync();
+    }
+
+    [Fact]
+    public async Task Operators_that_crash_after_each_write_provision_and_delete_a_volume()
+    {
+        await cluster.StopOperatorAsync();
+        await CreateClaimAsync();
+        await CrashAfterAsync($"POST {VolumesPath}");
+        await CrashAfterAsync($"POST {PersistentVolumesPath}");
+        await BoundAsync();
+        await cluster.DeleteAsync(Claim);
+        await CrashAfterAsync($"DELETE {Volume}");
+        await CrashAfterAsync($"DELETE {PersistentVolume}");
+        await RunOperatorAsync();
+        await NothingIsLeftAsync();
+    }
+
+    [Theory]
+    [InlineData(VolumesPath)]
+    [InlineData(PersistentVolumesPath)]
+    public async Task A_claim_that_is_deleted_while_it_is_provisioned_leaves_nothing(string lastCreated)
+    {
+        await cluster.StopOperatorAsync();
+        await CreateClaimAsync();
+        await CrashAfterAsync($"POST {lastCreated}");
+        await cluster.DeleteAsync(Claim);
+        await cluster.GoneAsync(Claim);
+        await cluster.ShouldBeKeptAsync(volume);
+
+        await RunOperatorAsync();
+        await NothingIsLeftAsync();
+    }
+
+    [Fact]
+    public async Task A_PersistentVolume_that_is_deleted_before_its_claim_keeps_the_volume_until_the_claim_goes()
+    {
+        await CreateClaimAsync();
+        await BoundAsync();
+        await cluster.DeleteAsync(PersistentVolume);
+        await RestartAndSettleAsync();
+        await cluster.ShouldBeKeptAsync(volume);
+
+        await cluster.StopOperatorAsync();
+        await cluster.DeleteAsync(Claim);
+        await PhaseAsync(PersistentVolume, "Released");
+        await RunOperatorAsync();
+        await NothingIsLeftAsync();
+    }
+
+    [Fact]
+    public async Task A_retained_volume_outlives_claim_and_PersistentVolume_even_if_the_operator_never_saw_it_bound()
+    {
+        await cluster.StopOperatorAsync();
+        await CreateClaimAsync(Retain);
+        await CrashAfterAsync($"POST {PersistentVolumesPath}");
+        await BoundAsync();
+        await cluster.DeleteAsync(Claim);
+        await cluster.DeleteAsync(PersistentVolume);
+        await PhaseAsync(PersistentVolume, "Released");
+
+        await RunOperatorAsync();
+        await cluster.GoneAsync(PersistentVolume);
+        await RestartAndSettleAsync();
+        await cluster.ShouldBeKeptAsync(volume);
+    }
+
+    [Fact]
+    public async Task A_released_volume_is_deleted_when_its_policy_changes_to_Delete()
+    {
+        await CreateClaimAsync(Retain);
+        await BoundAsync();
+        await cluster.DeleteAsync(Claim);
+        await PhaseAsync(PersistentVolume, "Released");
+        await cluster.PatchAsync(PersistentVolume, """{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}""");
+        await NothingIsLeftAsync();
+    }
+
+    [Fact]
+    public async Task A_volume_that_another_PersistentVolume_names_is_kept_and_names_the_new_claim()
+    {
+        await CreateClaimAsync();
+        await BoundAsync();
+        string other = cluster.NewName();
+        await CreatePersistentVolumeAsync(other, "Retain");
+        await cluster.CreateAsync(Claims, ClaimJson(other, "16Mi", $""" "volumeName": "{other}" """));
+        await cluster.DeleteAsync(Claim);
+
+        await EventAsync(volume, $"because the PersistentVolume {other} is in use or retained");
+        await cluster.ShouldBeKeptAsync(volume);
+        await Eventually.TrueAsync(
+            async () => (await ReadVolumeAsync()).Metadata.Annotations!["colo.dev/claim"] == $"default/{other}", "it names the new claim");
+    }
+
+    [Fact]
+    public async Task A_volume_that_the_driver_did_not_create_is_kept_whatever_its_PersistentVolume_says()
+    {
+        volume = name;
+        await cluster.Colo.CreateVolumeAsync(volume);
+        await CreatePersistentVolumeAsync(volume, "Delete");
+        await cluster.CreateAsync(Claims, ClaimJson(name, "16Mi", $""" "volumeName": "{volume}" """));
+        await BoundAsync();
+        await cluster.DeleteAsync(Claim);
+
+        await EventAsync(volume, "because the driver did not create it");
+        await cluster.ShouldBeKeptAsync(volume);
+    }
+
+    [Fact]
+    public async Task The_capacity_of_a_class_covers_every_node_of_the_driver_and_follows_the_pools()
+    {
+        JsonNode created = await CreateClassAsync(Late + """, "parameters": {"placement.nodeSelector": "disk=fast"} """);
+        string path = $"/apis/storage.k8s.io/v1/namespaces/{Namespace}/csistoragecapacities/colo-{created["metadata"]!["uid"]}";
+        await Eventually.TrueAsync(async () => (string?)(await cluster.FindAsync(path))?["maximumVolumeSize"] == "0", "no node fits");
+
+        foreach (string node in cluster.Colo.Agents.Keys)
+        {
+            await cluster.PatchAsync($"/api/v1/nodes/{node}", """{"metadata": {"labels": {"disk": "fast"}}}""");
+        }
+
+        await Eventually.TrueAsync(async () => (string?)(await cluster.GetAsync(path))["maximumVolumeSize"] != "0", "two nodes fit");
+        JsonNode capacity = await cluster.GetAsync(path);
+        ((string?)capacity["storageClassName"]).ShouldBe(name);
+        capacity["nodeTopology"]!.ToJsonString().ShouldBe("""{"matchExpressions":[{"key":"csi.colo.dev/node","operator":"Exists"}]}""");
+    }
+
+    [Fact]
+    public async Task An_empty_StorageProfile_of_CDI_gets_the_access_modes_and_keeps_its_clone_strategy()
+    {
+        const string Profiles = "/apis/cdi.kubevirt.io/v1beta1/storageprofiles";
+        await CreateClassAsync("");
+        await cluster.Colo.Admin.ApplyAsync(
+            """
+            apiVersion: apiextensions.k8s.io/v1
+            kind: CustomResourceDefinition
+            metadata: {name: storageprofiles.cdi.kubevirt.io}
+            spec:
+              group: cdi.kubevirt.io
+              scope: Cluster
+              names: {kind: StorageProfile, plural: storageprofiles}
+              versions:
+                - name: v1beta1
+                  served: true
+                  storage: true
+                  schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+            """);
+        await Eventually.TrueAsync(async () => (await cluster.Colo.Admin.RunAsync("get", "--raw", Profiles)).ExitCode == 0, "it is served");
+        await cluster.CreateAsync(
+            Profiles,
+            $$"""
+            {"apiVersion": "cdi.kubevirt.io/v1beta1", "kind": "StorageProfile", "metadata": {"name": "{{name}}"},
+             "spec": {"cloneStrategy": "snapshot"} }
+            """);
+
+        JsonNode? spec = null;
+        await Eventually.TrueAsync(
+            async () => (spec = (await cluster.GetAsync($"{Profiles}/{name}"))["spec"])!["claimPropertySets"] is not null, "it is filled");
+        spec!["claimPropertySets"]![0]!.ToJsonString().ShouldBe("""{"accessModes":["ReadWriteMany"],"volumeMode":"Block"}""");
+        ((string?)spec["cloneStrategy"]).ShouldBe("snapshot");
+    }
+
+    [Fact]
+    public async Task The_operators_token_cannot_write_a_PersistentVolume_of_another_driver()
+    {
+        string manifest = $$"""
+            {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "{{name}}"},
+             "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/"} } }
+            """;
+        const string Denied = "only PersistentVolumes of the driver csi.colo.dev";
+        Kubectl asOperator = cluster.Colo.Server.KubectlFor(cluster.Colo.OperatorKubeconfig);
+        await Eventually.TrueAsync(
+            async () => (await asOperator.RunWithInputAsync(manifest, "create", "--dry-run=server", "-f", "-")).Error.Contains(Denied),
+            "the policy rejects the creation");
+
+        await cluster.CreateAsync(PersistentVolumesPath, manifest);
+        (await asOperator.RunAsync("label", "pv", name, "a=b")).Error.ShouldContain(Denied);
+        (await asOperator.RunAsync("delete", "pv", name)).Error.ShouldContain(Denied);
+    }
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private Task RunOperatorAsync() => cluster.RunOperatorAsync(withSocket: false);
+
+    private async Task CrashAfterAsync(string write) => await (await cluster.RunOperatorUntilAsync(withSocket: false, write))();
+
+    /// <summary>A new operator queues every volume first. It has handled them when a later claim is bound.</summary>
+    private async Task RestartAndSettleAsync()
+    {
+        await cluster.StopOperatorAsync();
+        await RunOperatorAsync();
+        string later = cluster.NewName();
+        await cluster.CreateAsync(Claims, ClaimJson(later, "16Mi", ""));
+        await PhaseAsync($"{Claims}/{later}", "Bound");
+    }
+
+    private Task<JsonNode> CreateClassAsync(string fields) =>
+        cluster.CreateAsync(Classes, With($$"""{"metadata": {"name": "{{name}}"}, "provisioner": "csi.colo.dev"}""", fields));
+
+    private async Task CreateClaimAsync(string storageClass = "", string claim = "", string size = "16Mi")
+    {
+        await CreateClassAsync(storageClass);
+        volume = "pvc-" + (string?)(await cluster.CreateAsync(Claims, ClaimJson(name, size, claim)))["metadata"]!["uid"];
+    }
+
+    private string ClaimJson(string claimName, string size, string fields)
+    {
+        string spec = $$"""
+            {"storageClassName": "{{name}}", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "{{size}}"} } }
+            """;
+        return $$"""{"metadata": {"name": "{{claimName}}"}, "spec": {{With(spec, fields)}} }""";
+    }
+
+    private Task<JsonNode> CreatePersistentVolumeAsync(string persistentName, string policy) => cluster.CreateAsync(
+        PersistentVolumesPath,
+        $$"""
+        {"metadata": {"name": "{{persistentName}}", "annotations": {"pv.kubernetes.io/provisioned-by": "csi.colo.dev"} },
+         "spec": {"storageClassName": "{{name}}", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "16Mi"},
+                  "persistentVolumeReclaimPolicy": "{{policy}}", "csi": {"driver": "csi.colo.dev", "volumeHandle": "{{volume}}"} } }
+        """);
+
+    private Task SelectNodeAsync(string node) =>
+        cluster.PatchAsync(Claim, $$"""{"metadata": {"annotations": {"volume.kubernetes.io/selected-node": "{{node}}"} } }""");
+
+    private async Task<ReplicatedVolume> ReadVolumeAsync() =>
+        VolumeDocument.FromJson<ReplicatedVolume>((await cluster.GetAsync(Volume)).ToJsonString());
+
+    private Task BoundAsync() => PhaseAsync(Claim, "Bound");
+
+    private Task PhaseAsync(string path, string phase) =>
+        Eventually.TrueAsync(async () => (string?)(await cluster.GetAsync(path))["status"]?["phase"] == phase, $"{path} is {phase}");
+
+    private Task NothingIsLeftAsync() => Task.WhenAll(cluster.GoneAsync(PersistentVolume), cluster.GoneAsync(Volume));
+
+    private async Task EventAsync(string about, string text)
+    {
+        string[] messages = [];
+        try
+        {
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    JsonNode events = await cluster.GetAsync($"/api/v1/events?fieldSelector=involvedObject.name%3D{about}");
+                    messages = [.. events["items"]!.AsArray().Select(e => (string)e!["message"]!)];
+                    return messages.Any(m => m.Contains(text, StringComparison.Ordinal));
+                },
+                $"{about} has an Event with \"{text}\"");
+        }
+        finally
+        {
+            TestContext.Current.TestOutputHelper?.WriteLine(string.Join('\n', messages));
+        }
+    }
+
+    /// <summary>Adds or replaces fields of a JSON object.</summary>
+    private static string With(string json, string fields)
+    {
+        JsonNode merged = JsonNode.Parse(json)!;
+        foreach ((string field, JsonNode? value) in JsonNode.Parse($"{{{fields}}}")!.AsObject())
+        {
+            merged[field] = value?.DeepClone();
+        }
+
+        return merged.ToJsonString();
+    }
+}
