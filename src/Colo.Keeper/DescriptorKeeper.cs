@@ -1,5 +1,4 @@
 using System.Net.Sockets;
-using Colo.Linux;
 using Colo.Linux.Devices;
 
 namespace Colo.Keeper;
@@ -11,7 +10,7 @@ namespace Colo.Keeper;
 /// of the connection means that all threads of the agent have left the kernel. Only then may the next one have the descriptors, so agents
 /// are served one after another.
 /// </remarks>
-internal sealed class DescriptorKeeper : IDisposable
+internal sealed class DescriptorKeeper(string path) : IDisposable
 {
     /// <summary>A node has at most some hundred volumes. Each takes three descriptors.</summary>
     private const int MaxNames = 4096;
@@ -19,23 +18,8 @@ internal sealed class DescriptorKeeper : IDisposable
     /// <summary>Usually one agent waits for its predecessor to exit, or a few after quick restarts.</summary>
     private const int Backlog = 16;
 
-    private readonly Socket listener = DescriptorSocket.CreateSocket();
+    private readonly Socket listener = Listener.Open(path, Backlog);
     private readonly Dictionary<string, NamedDescriptors> held = new(StringComparer.Ordinal);
-
-    /// <param name="path">The socket's path. A stale socket file is replaced.</param>
-    /// <exception cref="IOException">Another keeper listens there, or other users can reach the directory.</exception>
-    public DescriptorKeeper(string path)
-    {
-        PrivateDirectory.Create(Path.GetDirectoryName(Path.GetFullPath(path))!);
-        if (IsServed(path))
-        {
-            throw new IOException($"{path}: another keeper listens there");
-        }
-
-        File.Delete(path);
-        listener.Bind(new UnixDomainSocketEndPoint(path));
-        listener.Listen(Backlog);
-    }
 
     /// <summary>Never returns.</summary>
     public void Run()
@@ -106,19 +90,6 @@ internal sealed class DescriptorKeeper : IDisposable
         {
             held.Add(received.Name, received);
             Console.Error.WriteLine($"holds {received.Name}");
-        }
-    }
-
-    private static bool IsServed(string path)
-    {
-        try
-        {
-            DescriptorSocket.Connect(path).Dispose();
-            return true;
-        }
-        catch (SocketException)
-        {
-            return false;
         }
     }
 }

@@ -14,25 +14,23 @@ public readonly record struct LoopDevice(int Number)
     public string Path => string.Create(CultureInfo.InvariantCulture, $"/dev/loop{Number}");
 
     /// <summary>The path of the attached file in its own file system, as losetup shows it. Null: no file is attached.</summary>
-    public string? BackingFile
-    {
-        get
-        {
-            try
-            {
-                return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/loop/backing_file"))
-                    .TrimEnd('\n');
-            }
-            catch (IOException)
-            {
-                return null;
-            }
-        }
-    }
+    public string? BackingFile => ReadAttribute("loop/backing_file");
+
+    private bool IsReadOnly => ReadAttribute("ro") == "1";
 
     private string WritebackSettings => string.Create(CultureInfo.InvariantCulture, $"/sys/class/bdi/7:{Number}");
 
     private bool HasStrictLimit => File.Exists(WritebackSettings + "/strict_limit");
+
+    /// <returns>Null if the path is not /dev/loopN.</returns>
+    public static LoopDevice? FromPath(string? path)
+    {
+        const string Prefix = "/dev/loop";
+        return path is not null && path.StartsWith(Prefix, StringComparison.Ordinal)
+            && int.TryParse(path.AsSpan(Prefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out int number)
+                ? new LoopDevice(number)
+                : null;
+    }
 
     /// <summary>Another process may take the returned device first.</summary>
     /// <exception cref="IOException">The kernel has no loop devices, or this user may not use them.</exception>
@@ -76,13 +74,36 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>If the device is open, the kernel detaches the file at the last close. Succeeds if no file is attached.</summary>
     public unsafe void Detach()
     {
-        // The device would keep the limit for its next user.
         UnlimitDirtyPages();
         using SafeFileHandle device = Open(Path);
         if (Libc.Ioctl(device, Constants.LOOP_CLR_FD, null) < 0 && Marshal.GetLastPInvokeError() != Errno.ENXIO)
         {
             throw Errno.LastError($"{Path}: the file cannot be detached");
         }
+    }
+
+    /// <summary>Call it before another program detaches the device. The device would keep the limit for its next user.</summary>
+    public void UnlimitDirtyPages()
+    {
+        if (HasStrictLimit)
+        {
+            Write("strict_limit", 0);
+        }
+
+        Write("max_ratio", AllPercent);
+    }
+
+    /// <summary>The read-only loop devices whose file is this device. Opens no device.</summary>
+    public IReadOnlyList<LoopDevice> FindReadOnlyViews()
+    {
+        // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the view has ended.
+        string[] names = [Path, Path["/dev".Length..]];
+        return
+        [
+            .. Directory.EnumerateFileSystemEntries("/sys/block", "loop*")
+                .Select(entry => FromPath("/dev/" + System.IO.Path.GetFileName(entry))).OfType<LoopDevice>()
+                .Where(view => view.BackingFile is { } file && names.Contains(file, StringComparer.Ordinal) && view.IsReadOnly),
+        ];
     }
 
     private void LimitDirtyPages(long bytes)
@@ -98,14 +119,16 @@ public readonly record struct LoopDevice(int Number)
         }
     }
 
-    private void UnlimitDirtyPages()
+    private string? ReadAttribute(string name)
     {
-        if (HasStrictLimit)
+        try
         {
-            Write("strict_limit", 0);
+            return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/{name}")).TrimEnd('\n');
         }
-
-        Write("max_ratio", AllPercent);
+        catch (IOException)
+        {
+            return null;
+        }
     }
 
     private void Write(string setting, long value) =>

@@ -56,6 +56,10 @@ internal static class Constants
     public const int PROT_READ = 1;
     public const int PROT_WRITE = 2;
     public const int MAP_SHARED = 1;
+    public const int MCL_CURRENT = 1;
+    public const int MCL_FUTURE = 2;
+    public const int MCL_ONFAULT = 4;
+    public const int PR_SET_IO_FLUSHER = 57;
 
     public const nint SYS_fsopen = 430;
     public const nint SYS_fsconfig = 431;

@@ -112,6 +112,12 @@ internal static unsafe partial class Libc
     [LibraryImport(Library, EntryPoint = "mlock", SetLastError = true)]
     public static partial int Mlock(void* address, nint length);
 
+    [LibraryImport(Library, EntryPoint = "mlockall", SetLastError = true)]
+    public static partial int Mlockall(int flags);
+
+    [LibraryImport(Library, EntryPoint = "prctl", SetLastError = true)]
+    public static partial int Prctl(int option, nuint second, nuint third, nuint fourth, nuint fifth);
+
     [LibraryImport(Library, EntryPoint = "sendmsg", SetLastError = true)]
     public static partial nint SendMessage(SafeHandle socket, MessageHeader* message, int flags);
 
