@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Globalization;
 using Colo.Blocks;
 using Colo.Linux;
 using Colo.Linux.Devices;
@@ -14,6 +13,12 @@ namespace Colo.Fuse;
 /// <remarks>Calls for one name must not overlap. No other process may use the directory at the same time.</remarks>
 public sealed class DeviceDirectory
 {
+    /// <summary>
+    /// Limit of dirty pages per device. The kernel can free that memory only through this process, so without a limit a node that is
+    /// short of memory stalls for half a minute.
+    /// </summary>
+    public const int DefaultMaxDirtyBytes = 32 << 20;
+
     /// <summary>Prefix of a link that was not published yet. No volume has such a name.</summary>
     private const string Unpublished = ".";
 
@@ -34,23 +39,55 @@ public sealed class DeviceDirectory
 
     /// <summary>Creates the block device, or resumes that of a former process. Does not take ownership of the disk.</summary>
     /// <exception cref="IOException">FUSE or loop devices are unavailable, or a detached device of this name is still in use.</exception>
-    public Task<string> AttachAsync(string name, IBlockDevice disk) => FileThread.RunAsync(() => Attach(name, disk));
+    public Task<string> AttachAsync(string name, IBlockDevice disk, long maxDirtyBytes = DefaultMaxDirtyBytes) =>
+        FileThread.RunAsync(() => served.ContainsKey(name)
+            ? throw new IOException($"device {name} is still in use")
+            : Publish(name, Resume(name, disk) ?? Create(name, disk, maxDirtyBytes)));
+
+    /// <summary>Serves the device that a former process made. Never makes a new one.</summary>
+    /// <returns>False if the device is lost. Its loop device stays attached until <see cref="DetachAsync"/>, so that no other disk gets its
+    /// number while programs may still open it.</returns>
+    public Task<bool> TryResumeAsync(string name, IBlockDevice disk) => FileThread.RunAsync(() =>
+    {
+        if (Resume(name, disk) is not { } device)
+        {
+            return false;
+        }
+
+        Publish(name, device);
+        return true;
+    });
+
+    /// <summary>The names of all devices, including those of former processes.</summary>
+    public IReadOnlyList<string> Names() =>
+        [.. Directory.EnumerateFileSystemEntries(path).Select(link => Path.GetFileName(link).TrimStart('.')).Union(keeper.Names())];
+
+    /// <summary>The loop device of this name, even if it is lost.</summary>
+    public LoopDevice? Find(string name) =>
+        served.TryGetValue(name, out (ServedDevice Device, Task Closed) entry) && IsOurs(entry.Device.Loop, name)
+            ? entry.Device.Loop
+            : Follow(LinkOf(name), name) ?? Follow(LinkOf(Unpublished + name), name);
 
     /// <summary>Removes the link, and the device as soon as no program uses it any more.</summary>
+    /// <param name="detachElsewhere">Detaches the loop device in a process that the next server does not wait for. Without it, this
+    /// process opens and closes the device, and never ends if it is killed while the kernel flushes the device.</param>
+    /// <param name="token">Ends only the wait for the programs that use the device.</param>
     /// <returns>Completes when the device is gone.</returns>
-    public async Task DetachAsync(string name)
+    public async Task DetachAsync(string name, Func<LoopDevice, Task>? detachElsewhere = null, CancellationToken token = default)
     {
         if (served.TryGetValue(name, out (ServedDevice Device, Task Closed) entry))
         {
             File.Delete(LinkOf(name));
 
             // An administrator may have detached the loop device, and another program may be using it now.
-            if (IsOurs(entry.Device.Loop, name))
+            LoopDevice loop = entry.Device.Loop;
+            if (IsOurs(loop, name))
             {
-                await FileThread.RunAsync(entry.Device.Loop.Detach);
+                loop.UnlimitDirtyPages();
+                await (detachElsewhere?.Invoke(loop) ?? FileThread.RunAsync(loop.Detach));
             }
 
-            await entry.Closed;
+            await entry.Closed.WaitAsync(token);
         }
         else
         {
@@ -67,14 +104,8 @@ public sealed class DeviceDirectory
     public Task SuspendAsync(string name) =>
         served.TryGetValue(name, out (ServedDevice Device, Task Closed) entry) ? entry.Device.Server.SuspendAsync() : Task.CompletedTask;
 
-    private string Attach(string name, IBlockDevice disk)
+    private string Publish(string name, ServedDevice device)
     {
-        if (served.ContainsKey(name))
-        {
-            throw new IOException($"device {name} is still in use");
-        }
-
-        ServedDevice device = Resume(name, disk) ?? Create(name, disk);
         served[name] = (device, CloseAfterLastUseAsync(name, device));
         File.Move(LinkOf(Unpublished + name), LinkOf(name), overwrite: true);
         return LinkOf(name);
@@ -87,7 +118,18 @@ public sealed class DeviceDirectory
             return null;
         }
 
-        ServedDevice device = ServedDevice.Open(former, disk, log);
+        ServedDevice device;
+        try
+        {
+            device = ServedDevice.Open(former, disk, log);
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException)
+        {
+            // Its users would otherwise wait for ever.
+            keeper.Release(name);
+            throw;
+        }
+
         if (!IsOurs(device.Loop, name))
         {
             // It was detached while no process served it.
@@ -102,10 +144,10 @@ public sealed class DeviceDirectory
         return device;
     }
 
-    private ServedDevice Create(string name, IBlockDevice disk)
+    private ServedDevice Create(string name, IBlockDevice disk, long maxDirtyBytes)
     {
         DetachLost(name);
-        ServedDevice device = ServedDevice.Create(name, disk, loop => Announce(name, loop), log);
+        ServedDevice device = ServedDevice.Create(name, disk, maxDirtyBytes, loop => Announce(name, loop), log);
         keeper.Hold(device.Descriptors);
         log.Attached(name, device.Loop.Path);
         return device;
@@ -124,18 +166,18 @@ public sealed class DeviceDirectory
     {
         foreach (string link in new[] { LinkOf(name), LinkOf(Unpublished + name) })
         {
-            const string Prefix = "/dev/loop";
-            if (new FileInfo(link).LinkTarget is { } target && target.StartsWith(Prefix, StringComparison.Ordinal)
-                && int.TryParse(target.AsSpan(Prefix.Length), CultureInfo.InvariantCulture, out int number)
-                    && IsOurs(new LoopDevice(number), name))
+            if (Follow(link, name) is { } loop)
             {
-                log.Lost(name, target);
-                new LoopDevice(number).Detach();
+                log.Lost(name, loop.Path);
+                loop.Detach();
             }
 
             File.Delete(link);
         }
     }
+
+    private static LoopDevice? Follow(string link, string name) =>
+        LoopDevice.FromPath(new FileInfo(link).LinkTarget) is { } loop && IsOurs(loop, name) ? loop : null;
 
     private static bool IsOurs(LoopDevice loop, string name) => loop.BackingFile == "/" + name;
 

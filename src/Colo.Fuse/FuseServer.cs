@@ -61,8 +61,8 @@ internal sealed class FuseServer
 
     internal void Complete(RequestSlot slot, BlockStatus status)
     {
-        // The owner may close the disk while requests are pending. Leave those that fail with Shutdown to the next process.
-        if (!isSuspended || status != BlockStatus.Shutdown)
+        // The owner may close the disk while requests are pending. Leave those that fail to the next process.
+        if (!isSuspended || status == BlockStatus.Ok)
         {
             Answer(slot, status);
             slot.Queue.Return(slot);

@@ -31,6 +31,14 @@ internal sealed class KeeperClient
         return client;
     }
 
+    public string[] Names()
+    {
+        lock (gate)
+        {
+            return [.. held.Keys];
+        }
+    }
+
     public NamedDescriptors? Find(string name)
     {
         lock (gate)

@@ -10,12 +10,6 @@ internal sealed class ServedDevice : IDisposable
     /// <summary>Another process may take a free loop device first.</summary>
     private const int AttachAttempts = 16;
 
-    /// <summary>
-    /// Limit of dirty pages per device. The kernel can free that memory only through this process, so without a limit a node that is
-    /// short of memory stalls for half a minute.
-    /// </summary>
-    private const long MaxDirtyBytes = 32 << 20;
-
     /// <summary>Common disks have sectors of 512 or 4096 bytes.</summary>
     private const int SectorBytes = 512;
 
@@ -37,7 +31,7 @@ internal sealed class ServedDevice : IDisposable
 
     /// <param name="disk">Not owned.</param>
     /// <param name="announce">Called before the file is attached to the loop device.</param>
-    public static ServedDevice Create(string name, IBlockDevice disk, Action<LoopDevice> announce, ILogger log)
+    public static ServedDevice Create(string name, IBlockDevice disk, long maxDirtyBytes, Action<LoopDevice> announce, ILogger log)
     {
         FuseChannel first = FuseChannel.Open();
         FuseMount mount = FuseMount.Create(first, "colo", RequestMemory.MaxTransferBytes);
@@ -52,7 +46,7 @@ internal sealed class ServedDevice : IDisposable
                 {
                     // From then on the loop device keeps the file system alive.
                     using SafeFileHandle file = mount.OpenFile(name);
-                    device.Loop = AttachLoop(file, Math.Max(disk.Capabilities.MinimumBlockBytes, SectorBytes), announce);
+                    device.Loop = AttachLoop(file, Math.Max(disk.Capabilities.MinimumBlockBytes, SectorBytes), maxDirtyBytes, announce);
                     device.memory.Loop = device.Loop;
                 });
             }
@@ -79,13 +73,13 @@ internal sealed class ServedDevice : IDisposable
         Descriptors.Dispose();
     }
 
-    private static LoopDevice AttachLoop(SafeFileHandle file, int blockBytes, Action<LoopDevice> announce)
+    private static LoopDevice AttachLoop(SafeFileHandle file, int blockBytes, long maxDirtyBytes, Action<LoopDevice> announce)
     {
         for (int attempt = 0; attempt < AttachAttempts; attempt++)
         {
             LoopDevice loop = LoopDevice.FindFree();
             announce(loop);
-            if (loop.TryAttach(file, blockBytes, MaxDirtyBytes))
+            if (loop.TryAttach(file, blockBytes, maxDirtyBytes))
             {
                 return loop;
             }
