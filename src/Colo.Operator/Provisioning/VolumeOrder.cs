@@ -22,8 +22,8 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     public const string NoAttributesClass =
         "A VolumeAttributesClass is not supported. Create the claim again without volumeAttributesClassName.";
 
-    /// <summary>mkfs.xfs rejects a smaller device.</summary>
-    private const long MinXfsBytes = 300 << 20;
+    /// <summary>mkfs.xfs needs 300Mi, and the agent leaves the last 256Ki of a disk outside the filesystem.</summary>
+    private const long MinXfsBytes = 301 << 20;
 
     private const long DefaultBytes = 1 << 30;
 

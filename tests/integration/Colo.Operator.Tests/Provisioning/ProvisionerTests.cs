@@ -39,7 +39,7 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
 
         ReplicatedVolume created = await ReadVolumeAsync();
         created.Status!.Phase.ShouldBe(VolumePhase.Protected);
-        created.Spec.Size.ShouldBe(ByteQuantity.FromMebibytes(300), "the minimum of XFS");
+        created.Spec.Size.ShouldBe(ByteQuantity.FromMebibytes(301), "the minimum of XFS");
         created.Spec.Resync.MaxBytesPerSecond.ShouldBe(1000000);
         created.Spec.Verify.Interval.Value.ShouldBe(TimeSpan.FromHours(12));
         created.Spec.EffectiveRecoveryPoint.ShouldBe(RecoveryPoint.LatestWrite);
@@ -47,7 +47,7 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
         created.Metadata.Labels!["colo.dev/claim-name"].ShouldBe(name);
         JsonNode spec = (await cluster.GetAsync(PersistentVolume))["spec"]!;
         spec["csi"]!.ToJsonString().ShouldBe($$"""{"driver":"csi.colo.dev","volumeHandle":"{{volume}}","fsType":"xfs"}""");
-        ((string?)spec["capacity"]!["storage"]).ShouldBe("300Mi");
+        ((string?)spec["capacity"]!["storage"]).ShouldBe("301Mi");
         ((string?)spec["mountOptions"]![0]).ShouldBe("noatime");
         spec["nodeAffinity"].ShouldBeNull();
 
