@@ -4,7 +4,7 @@ namespace Colo.Agent;
 
 /// <summary>
 /// Log messages of the agent. Event IDs are stable: 10xx process, 11xx pools, 12xx calls, 13xx and 14xx replicas (most are in ReplicaLog),
-/// 15xx Kubernetes.
+/// 15xx Kubernetes, 17xx volumes of pods (in DeviceLog).
 /// </summary>
 internal static partial class AgentLog
 {

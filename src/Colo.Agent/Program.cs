@@ -1,3 +1,4 @@
+using Colo.Agent.Devices;
 using Colo.Agent.Hosting;
 using Colo.Agent.Options;
 using Colo.Linux;
@@ -5,6 +6,12 @@ using Colo.Linux;
 PrivateFile.MakeDefault();
 return await AgentOptions.Command().RunAsync(args, async options =>
 {
+    IReadOnlyList<string> warnings = options.Csi.ApplyToProcess();
     await using WebApplication app = AgentHost.Build(options);
+    foreach (string warning in warnings)
+    {
+        app.Logger.MemoryNotProtected(warning);
+    }
+
     await app.RunAsync();
 });

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Colo.Agent.Cluster;
+using Colo.Agent.Devices;
 using Colo.Agent.Metrics;
 using Colo.Agent.Options;
 using Colo.Agent.Pools;
@@ -40,6 +41,7 @@ public static class AgentHost
         builder.AddAgentListeners(options);
         builder.AddPools();
         builder.AddVolumes();
+        builder.AddDevices(options);
         builder.AddAgentService();
         builder.AddAgentMetrics();
         builder.AddAgentHealth();
@@ -79,6 +81,11 @@ public static class AgentHost
             throw new OptionsException("--tls-signer: needs the Kubernetes API (--kubernetes)");
         }
 
+        if (options.Csi.IsEnabled && !cluster.IsEnabled)
+        {
+            throw new OptionsException("--csi-kubelet-directory: needs the Kubernetes API (--kubernetes)");
+        }
+
         // This service starts first, because the listeners need the certificate.
         builder.Services.AddHostedService<NodeCertificate>();
         builder.Services.AddSingleton(_ => AgentIdentity.Open(options));
@@ -112,6 +119,17 @@ public static class AgentHost
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());
+    }
+
+    /// <summary>These services start before the agent reports its status, so that the first report lists the resumed fronts.</summary>
+    private static void AddDevices(this WebApplicationBuilder builder, AgentOptions options)
+    {
+        if (options.Csi.IsEnabled)
+        {
+            builder.Services.AddSingleton(options.Csi).AddSingleton<IVolumeLookup, VolumeLookup>().AddSingleton<StagedVolumes>();
+            builder.Services.AddHostedService(services => services.GetRequiredService<StagedVolumes>());
+            builder.Services.AddHostedService<CsiServer>();
+        }
     }
 
     private static void AddAgentService(this WebApplicationBuilder builder)

@@ -12,7 +12,7 @@ public sealed partial class AgentOptions
     private const int MaxPoolNameLength = 63;
 
     public IEnumerable<string> Faults() =>
-        [.. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults()];
+        [.. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults(), .. Csi.Faults()];
 
     private IEnumerable<string> NameFaults()
     {

@@ -71,6 +71,9 @@ public sealed partial class AgentOptions : IProgramOptions
     [OptionGroup("tls-")]
     public AgentTlsOptions Tls { get; init; } = new();
 
+    [OptionGroup("csi-")]
+    public CsiOptions Csi { get; init; } = new();
+
     [OptionGroup]
     public LimitOptions Limits { get; init; } = new();
 

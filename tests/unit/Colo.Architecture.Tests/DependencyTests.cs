@@ -18,7 +18,9 @@ public sealed class DependencyTests
         ["Colo.Contracts"] = ["Colo.Linux"],
         ["Colo.Csi"] = [],
         ["Colo.Hosting"] = ["Colo.Contracts"],
-        ["Colo.Agent"] = ["Colo.Hosting", "Colo.Contracts", "Colo.Blocks", "Colo.Linux", "Colo.Nbd", "Colo.Qcow2", "Colo.Replication"],
+        ["Colo.Agent"] =
+            ["Colo.Hosting", "Colo.Contracts", "Colo.Csi", "Colo.Blocks", "Colo.Linux", "Colo.Fuse", "Colo.Nbd", "Colo.Qcow2",
+                "Colo.Replication"],
         ["Colo.Control"] = ["Colo.Contracts"],
         ["Colo.Kubernetes"] = [],
         ["Colo.Cli"] = ["Colo.Contracts", "Colo.Control", "Colo.Kubernetes", "Colo.Linux"],

@@ -1,0 +1,103 @@
+using System.Collections.Immutable;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Colo.Agent.Volumes;
+using Colo.Linux;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>What the next agent needs to resume a volume. It is stored before its device or a mount is created.</summary>
+/// <param name="Device">The device's name. Each stage has a new one, because a program may still use the device of a former stage.</param>
+/// <param name="Filesystem">Empty for a raw block device.</param>
+internal sealed record StageState(FrontSpec Front, string Device, string StagingPath, string Filesystem, string BootId)
+{
+    /// <summary>True once a stage has succeeded.</summary>
+    public bool IsComplete { get; init; }
+
+    /// <summary>True once the device is being detached. It must not be used again, because it vanishes with its last user.</summary>
+    public bool IsDetaching { get; init; }
+
+    /// <summary>The paths at which the volume is published, and whether each is read-only.</summary>
+    public required ImmutableDictionary<string, bool> Targets { get; init; }
+}
+
+/// <summary>A volume that this node has staged or is staging. Only the call that holds the volume changes it.</summary>
+internal sealed class StagedVolume(string directory, StageState state, IVolumeFront front)
+{
+    private volatile StageState state = state;
+    private volatile bool isLost;
+
+    public StageState State => state;
+
+    public IVolumeFront Front => front;
+
+    /// <summary>When the kubelet last tried to stage the volume, as a timestamp of the TimeProvider.</summary>
+    public long LastWanted { get; set; }
+
+    /// <summary>True if the device only gives errors, and always will.</summary>
+    public bool IsBroken => isLost || front.IsRevoked;
+
+    public string? Obstacle => isLost
+        ? "The device was lost, because the agent and the keeper of this node ended at the same time. Delete the pod to get a new device."
+        : front.Obstacle;
+
+    private string File => Path.Combine(directory, state.Front.Uid + ".json");
+
+    /// <summary>Reads the states of this boot, and deletes all other files. No device or mount survives a reboot.</summary>
+    public static IEnumerable<StageState> Load(string directory, ILogger log)
+    {
+        PrivateDirectory.Create(directory);
+        foreach (string file in Directory.GetFiles(directory))
+        {
+            if (Path.GetExtension(file) == ".json" && Read(file, log) is { } stored && stored.BootId == BootId.Current)
+            {
+                yield return stored;
+            }
+            else
+            {
+                System.IO.File.Delete(file);
+            }
+        }
+    }
+
+    public async Task StoreAsync(StageState next)
+    {
+        await FileThread.RunAsync(() => WholeFile.Replace(File, JsonSerializer.SerializeToUtf8Bytes(next, StageJson.Default.StageState)));
+        state = next;
+    }
+
+    /// <summary>Gives up the front, so that another node can use the volume.</summary>
+    public ValueTask MarkLostAsync()
+    {
+        isLost = true;
+        return front.DisposeAsync();
+    }
+
+    /// <summary>Deletes the state first, so that no later agent resumes a token that was given up.</summary>
+    public async Task ForgetAsync()
+    {
+        await FileThread.RunAsync(() => WholeFile.Delete(File));
+        if (!isLost)
+        {
+            await front.DisposeAsync();
+        }
+    }
+
+    private static StageState? Read(string file, ILogger log)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(System.IO.File.ReadAllBytes(file), StageJson.Default.StageState);
+        }
+        catch (JsonException e)
+        {
+            log.DeviceLost(Path.GetFileNameWithoutExtension(file), $"{file} is damaged: {e.Message}");
+            return null;
+        }
+    }
+}
+
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(StageState))]
+internal sealed partial class StageJson : JsonSerializerContext;

@@ -1,0 +1,98 @@
+using Colo.Csi;
+using Grpc.Core;
+using static Colo.Agent.Devices.NodeErrors;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>Publish, unpublish and statistics.</summary>
+internal sealed partial class StagedVolumes
+{
+    /// <summary>
+    /// Stages the volume again if its device is broken. The kubelet does not, if a new pod follows the former one on the same node.
+    /// </summary>
+    public Task PublishAsync(StageRequest request, string target, bool isReadOnly, CancellationToken token) => RunAsync(
+        request.Name, "publish", async () => await BindAsync(await EnsureStagedAsync(request, token), request, target, isReadOnly), token);
+
+    public Task UnpublishAsync(string name, string target, CancellationToken token) =>
+        RunAsync(name, "unpublish", () => UnbindAsync(name, target), token);
+
+    /// <summary>Does not wait for other calls, so that it can report why they wait.</summary>
+    public async Task<NodeGetVolumeStatsResponse> StatsAsync(string name, string path, CancellationToken token)
+    {
+        if (!volumes.TryGetValue(name, out StagedVolume? volume)
+            || (volume.State.StagingPath != path && !volume.State.Targets.ContainsKey(path)))
+        {
+            throw Error(StatusCode.NotFound, $"Volume {name} is not staged or published at {path}.");
+        }
+
+        string? fault = volume.Obstacle;
+        VolumeUsage[] usage = [new() { Unit = VolumeUsage.Types.Unit.Bytes, Total = volume.State.Front.LengthBytes }];
+        if (fault is null && volume.State.Filesystem.Length > 0)
+        {
+            VolumeTools tools = ToolsOf("");
+            try
+            {
+                usage = await tools.MountedAtAsync(path).WaitAsync(token) is null
+                    ? throw Error(StatusCode.NotFound, $"The filesystem is no longer mounted at {path}.")
+                    : await tools.UsageAsync(path).WaitAsync(token);
+            }
+            catch (RpcException e) when (IsFinal(e))
+            {
+                fault = TextOf(e);
+            }
+        }
+
+        VolumeCondition condition = new() { Abnormal = fault is not null, Message = fault ?? "The volume works." };
+        return new() { Usage = { usage }, VolumeCondition = condition };
+    }
+
+    private async Task BindAsync(StagedVolume volume, StageRequest request, string target, bool isReadOnly)
+    {
+        VolumeTools tools = ToolsOf(request.Name);
+        if (await tools.MountedAtAsync(target) is not null)
+        {
+            if (!volume.State.Targets.TryGetValue(target, out bool wasReadOnly) || wasReadOnly != isReadOnly)
+            {
+                throw Error(StatusCode.AlreadyExists, $"{target} is already mounted, with another volume or another read-only setting.");
+            }
+
+            return;
+        }
+
+        if (request.IsForOnePod && await FindPublishedAsync(volume, except: target) is { } other)
+        {
+            throw Error(StatusCode.FailedPrecondition, $"Volume {request.Name} is ReadWriteOncePod, and another pod uses it at {other}.");
+        }
+
+        await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.SetItem(target, isReadOnly) });
+        await (request.IsBlock
+            ? tools.BindDeviceAsync(devices.Find(volume.State.Device) ?? throw new IOException("its device is gone"), target, isReadOnly)
+            : tools.BindDirectoryAsync(request.StagingPath, target, isReadOnly));
+    }
+
+    private async Task UnbindAsync(string name, string target)
+    {
+        StagedVolume? volume = volumes.GetValueOrDefault(name);
+        VolumeTools tools = ToolsOf(name);
+        await tools.UnmountAsync(target, evenIfBusy: volume?.IsBroken ?? true);
+        await tools.RemoveAsync(target);
+        if (volume is not null && volume.State.Targets.ContainsKey(target))
+        {
+            await volume.StoreAsync(volume.State with { Targets = volume.State.Targets.Remove(target) });
+        }
+    }
+
+    /// <summary>A stored target counts only if it is mounted, because its publish may have failed.</summary>
+    private async Task<string?> FindPublishedAsync(StagedVolume volume, string? except)
+    {
+        foreach (string target in volume.State.Targets.Keys.Where(target => target != except))
+        {
+            if (await ToolsOf(volume.State.Front.Name).MountedAtAsync(target) is not null)
+            {
+                return target;
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,234 @@
+using System.Security.Cryptography;
+using Colo.Agent.Volumes;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Csi;
+using Colo.Linux.Devices;
+using Grpc.Core;
+using static Colo.Agent.Devices.NodeErrors;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>Stage and unstage. Each step first checks whether it is done, so an interrupted call can be repeated.</summary>
+internal sealed partial class StagedVolumes
+{
+    /// <summary>Leaves room for a suffix in the 255 bytes of a file name.</summary>
+    private const int MaxDevicePrefixLength = 200;
+
+    /// <summary>
+    /// How long an unstage waits for other programs to close the device. udev needs a moment. A leaked mount never closes it, and must not
+    /// keep the volume from moving.
+    /// </summary>
+    private static readonly TimeSpan LastCloseTimeout = TimeSpan.FromSeconds(10);
+
+    public Task StageAsync(StageRequest request, CancellationToken token) =>
+        RunAsync(request.Name, "stage", () => EnsureStagedAsync(request, token), token);
+
+    public Task UnstageAsync(string name, string stagingPath, CancellationToken token) => RunAsync(
+        name,
+        "unstage",
+        () => !volumes.TryGetValue(name, out StagedVolume? volume) ? ToolsOf(name).UnmountAsync(stagingPath, evenIfBusy: true)
+            : volume.State.StagingPath == stagingPath ? ReleaseAsync(volume)
+            : Task.CompletedTask,
+        token);
+
+    private async Task<StagedVolume> EnsureStagedAsync(StageRequest request, CancellationToken token)
+    {
+        // This also fails while a program of the former agent, such as mkfs, still uses the device.
+        await ToolsOf(request.Name).MountedAtAsync(request.StagingPath);
+        StagedVolume volume = await FindUsableAsync(request) ?? await OpenAsync(request, token);
+        try
+        {
+            LoopDevice device = await AttachAsync(volume, token);
+            if (!request.IsBlock)
+            {
+                await MountAsync(volume, device, request);
+            }
+
+            if (!volume.State.IsComplete)
+            {
+                await volume.StoreAsync(volume.State with { IsComplete = true });
+                log.Staged(request.Name, device.Path);
+            }
+
+            return volume;
+        }
+        catch (Exception e) when (IsFinal(e) && !volume.State.IsComplete)
+        {
+            await CleanUpAsync($"the failed stage of {request.Name}", () => ReleaseAsync(volume));
+            throw;
+        }
+        finally
+        {
+            volume.LastWanted = time.GetTimestamp();
+        }
+    }
+
+    /// <summary>Releases an earlier stage that cannot be continued.</summary>
+    private async Task<StagedVolume?> FindUsableAsync(StageRequest request)
+    {
+        if (!volumes.TryGetValue(request.Name, out StagedVolume? volume))
+        {
+            return null;
+        }
+
+        StageState state = volume.State;
+        bool isSame = state.StagingPath == request.StagingPath && state.Filesystem == request.Filesystem;
+        if (!isSame && state.IsComplete)
+        {
+            string kind = state.Filesystem.Length == 0 ? "a block device" : state.Filesystem;
+            throw Error(StatusCode.AlreadyExists, $"Volume {request.Name} is already staged as {kind} at {state.StagingPath}.");
+        }
+
+        if (isSame && !volume.IsBroken && !state.IsDetaching)
+        {
+            return volume;
+        }
+
+        // A pod can open its device by number for as long as it runs. After a release, that number could belong to another volume.
+        if (await FindPublishedAsync(volume, except: null) is { } target)
+        {
+            throw Error(
+                StatusCode.FailedPrecondition,
+                $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {target}. {volume.Obstacle}");
+        }
+
+        await ReleaseAsync(volume);
+        return null;
+    }
+
+    private async Task<StagedVolume> OpenAsync(StageRequest request, CancellationToken token)
+    {
+        FrontSpec front = await lookup.FindAsync(request.Name, request.IsShared ? ConsumerAccess.Shared : ConsumerAccess.Exclusive, token);
+        string prefix = request.Name[..Math.Min(request.Name.Length, MaxDevicePrefixLength)];
+        string device = $"{prefix}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
+        return Add(new(front, device, request.StagingPath, request.Filesystem, BootId.Current) { Targets = [] });
+    }
+
+    private async Task<LoopDevice> AttachAsync(StagedVolume volume, CancellationToken token)
+    {
+        string name = volume.State.Device;
+        if (devices.Find(name) is { } attached)
+        {
+            return attached;
+        }
+
+        long granted = await volume.Front.Granted.WaitAsync(token);
+
+        // Wait for the primary here, because later steps cannot be interrupted.
+        const int FirstBytes = 4096;
+        BlockStatus status = await volume.Front.ReadAsync(0, new byte[FirstBytes]).AsTask().WaitAsync(token);
+        if (status != BlockStatus.Ok)
+        {
+            throw new IOException(volume.Obstacle ?? $"its first block cannot be read ({status})");
+        }
+
+        await volume.StoreAsync(volume.State with { Front = volume.State.Front with { Token = granted } });
+        await devices.AttachAsync(name, volume.Front, (long)options.MaxDirtyMib << 20);
+        SuspendIfStopping(volume);
+        return devices.Find(name) ?? throw new IOException("another program has detached its loop device");
+    }
+
+    private async Task MountAsync(StagedVolume volume, LoopDevice device, StageRequest request)
+    {
+        VolumeTools tools = ToolsOf(request.Name);
+        if (await tools.MountedAtAsync(request.StagingPath) is { } source)
+        {
+            if (source != device.Path)
+            {
+                throw Error(StatusCode.AlreadyExists, $"{source} is mounted at {request.StagingPath}. Unmount it on the node.");
+            }
+
+            return;
+        }
+
+        string filesystem = request.Filesystem;
+        FormatMark mark = new(volume.Front, volume.State.Front.Uid);
+        if (await mark.MayFormatAsync())
+        {
+            await FormatAsync(mark, device, request);
+        }
+        else if (await tools.ProbeAsync(device) is var found && found != filesystem)
+        {
+            throw Error(
+                StatusCode.FailedPrecondition,
+                found.Length > 0
+                    ? $"Volume {request.Name} contains {found}, not {filesystem}. Correct the fsType of its PersistentVolume."
+                    : $"Volume {request.Name} contains data but no readable filesystem, so it is not formatted. "
+                        + "Use it with volumeMode Block to examine or repair it.");
+        }
+        else if (filesystem == VolumeCapabilities.Ext4 && !request.IsReadOnly)
+        {
+            // XFS checks itself when it is mounted.
+            await tools.CheckExt4Async(device);
+        }
+
+        List<string> flags = [.. request.MountFlags];
+        if (request.IsReadOnly)
+        {
+            flags.Add("ro");
+        }
+
+        if (filesystem == VolumeCapabilities.Xfs)
+        {
+            // A leaked mount of a former device has the same UUID.
+            flags.Add("nouuid");
+        }
+
+        await tools.MountAsync(device, request.StagingPath, filesystem, flags);
+    }
+
+    private async Task FormatAsync(FormatMark mark, LoopDevice device, StageRequest request)
+    {
+        if (request.IsReadOnly)
+        {
+            throw Error(StatusCode.FailedPrecondition, $"Volume {request.Name} has no filesystem yet. Mount it for writing once.");
+        }
+
+        log.Formatting(request.Name, request.Filesystem);
+        await mark.SetAsync();
+        await ToolsOf(request.Name).FormatAsync(device, request.Filesystem, mark.FilesystemBytes);
+        await mark.ClearAsync();
+    }
+
+    /// <summary>Undoes a stage, however far it got.</summary>
+    private async Task ReleaseAsync(StagedVolume volume)
+    {
+        StageState state = volume.State;
+        VolumeTools tools = ToolsOf(state.Front.Name);
+        if (devices.Find(state.Device) is { } device)
+        {
+            foreach (string target in state.Targets.Keys)
+            {
+                await tools.UnmountAsync(target, volume.IsBroken);
+            }
+
+            if (await tools.MountedAtAsync(state.StagingPath) == device.Path)
+            {
+                await tools.SyncAsync(state.StagingPath);
+                await tools.UnmountAsync(state.StagingPath, volume.IsBroken);
+            }
+
+            foreach (LoopDevice view in device.FindReadOnlyViews())
+            {
+                await tools.DetachAsync(view);
+            }
+
+            await volume.StoreAsync(state with { IsComplete = false, IsDetaching = true });
+        }
+
+        using CancellationTokenSource patience = new(LastCloseTimeout, time);
+        try
+        {
+            await devices.DetachAsync(state.Device, tools.DetachAsync, patience.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            log.StillInUse(state.Front.Name);
+        }
+
+        await volume.ForgetAsync();
+        volumes.TryRemove(state.Front.Name, out _);
+        log.Unstaged(state.Front.Name);
+    }
+}

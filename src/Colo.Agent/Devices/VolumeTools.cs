@@ -1,0 +1,165 @@
+using System.Globalization;
+using System.Net.Sockets;
+using Colo.Csi;
+using Colo.Linux.Devices;
+using Grpc.Core;
+using static Colo.Agent.Devices.NodeErrors;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>
+/// The programs that use a volume's device or its mounts. They run in "colo-keeper tools". The agent never does this work itself, because
+/// a thread that waits for the agent's own device would keep a killed agent from ending.
+/// </summary>
+/// <param name="key">The volume. While a program runs for it, even one that a former agent started, others fail with ABORTED.</param>
+internal sealed class VolumeTools(string socketPath, string key)
+{
+    /// <summary>
+    /// Only the flags that a mount has when it is created propagate to the kubelet's mount namespace. So the script makes a private mount
+    /// read-only first, and binds that one.
+    /// </summary>
+    private const string BindReadOnly = """
+        private=$(mktemp -d) || exit
+        mount --bind -o ro "$1" "$private" && mount --bind "$private" "$2"
+        status=$?
+        umount "$private"; rmdir "$private"
+        exit $status
+        """;
+
+    /// <summary>An Event holds about a thousand characters.</summary>
+    private const int MaxQuotedCharacters = 600;
+
+    /// <returns>The source of the topmost mount at the path, or null if nothing is mounted there.</returns>
+    public async Task<string?> MountedAtAsync(string path)
+    {
+        ToolReply reply = await TryRunAsync("findmnt", "--noheadings", "--raw", "--output", "SOURCE", "--mountpoint", path);
+        return reply is { ExitCode: 1, Error: "" } ? null : Require("findmnt", reply).Split('\n')[^1];
+    }
+
+    /// <returns>The type of the filesystem or other content, or an empty string if it is unknown or cannot be read.</returns>
+    public async Task<string> ProbeAsync(LoopDevice device)
+    {
+        const int NothingFound = 2;
+        ToolReply reply = await TryRunAsync("blkid", "--probe", "--match-tag", "TYPE", "--output", "value", device.Path);
+        return reply.ExitCode == NothingFound ? "" : Require("blkid", reply);
+    }
+
+    /// <summary>Does not discard, because that would erase the mark of <see cref="FormatMark"/>.</summary>
+    public Task FormatAsync(LoopDevice device, string filesystem, long lengthBytes)
+    {
+        string size = string.Create(CultureInfo.InvariantCulture, $"{lengthBytes >> 10}k");
+        return filesystem == VolumeCapabilities.Xfs
+            ? RunAsync("mkfs.xfs", "-q", "-f", "-K", "-d", "size=" + size, device.Path)
+            : RunAsync("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard", device.Path, size);
+    }
+
+    /// <summary>Replays the journal of ext4 and makes the repairs that need no decision.</summary>
+    public async Task CheckExt4Async(LoopDevice device)
+    {
+        const int ErrorsRemain = 4;
+        ToolReply reply = await TryRunAsync("e2fsck", "-p", device.Path);
+        if (reply.ExitCode >= ErrorsRemain)
+        {
+            throw Error(StatusCode.Internal, $"The filesystem was not mounted, because e2fsck cannot repair it by itself: {Quote(reply)}");
+        }
+    }
+
+    public async Task MountAsync(LoopDevice device, string path, string filesystem, IEnumerable<string> options)
+    {
+        await RunAsync("mkdir", "-p", path);
+        await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend("defaults")), device.Path, path);
+    }
+
+    public async Task BindDirectoryAsync(string source, string target, bool isReadOnly)
+    {
+        await RunAsync("mkdir", "-p", target);
+        await (isReadOnly ? RunAsync("sh", "-c", BindReadOnly, "sh", source, target) : RunAsync("mount", "--bind", source, target));
+    }
+
+    /// <summary>A read-only mount does not prevent writes to a device. So readers get a second, read-only loop device above it.</summary>
+    public async Task BindDeviceAsync(LoopDevice device, string target, bool isReadOnly)
+    {
+        string source = !isReadOnly ? device.Path
+            : device.FindReadOnlyViews() is [var view, ..] ? view.Path
+            : await RunAsync("losetup", "--find", "--show", "--read-only", "--direct-io=on", device.Path);
+        await RunAsync("mkdir", "-p", Path.GetDirectoryName(target)!);
+        await RunAsync("touch", target);
+        await RunAsync("mount", "--bind", source, target);
+    }
+
+    /// <summary>Writes the filesystem's dirty pages. An unmount does not, if another mount namespace has a copy of the mount.</summary>
+    /// <remarks>Ignores errors of the device, because they must not prevent the unmount.</remarks>
+    public Task SyncAsync(string path) => TryRunAsync("sync", "--file-system", path);
+
+    /// <param name="evenIfBusy">For a device that only gives errors.</param>
+    public async Task UnmountAsync(string path, bool evenIfBusy)
+    {
+        while (await MountedAtAsync(path) is not null)
+        {
+            await RunAsync(["umount", "--no-canonicalize", .. evenIfBusy ? ["--lazy"] : Array.Empty<string>(), path]);
+        }
+    }
+
+    /// <summary>Removes a file or an empty directory.</summary>
+    public Task RemoveAsync(string path) => RunAsync("rm", "--dir", "--force", path);
+
+    public Task DetachAsync(LoopDevice device) => RunAsync("losetup", "--detach", device.Path);
+
+    public async Task<VolumeUsage[]> UsageAsync(string path) =>
+        (await RunAsync("stat", "--file-system", "--format=%S %b %f %a %c %d", path)).Split(' ')
+            .Select(number => long.Parse(number, CultureInfo.InvariantCulture)).ToArray()
+            is [var blockBytes, var blocks, var free, var available, var inodes, var freeInodes]
+            ?
+            [
+                new()
+                {
+                    Unit = VolumeUsage.Types.Unit.Bytes,
+                    Total = blocks * blockBytes, Used = (blocks - free) * blockBytes, Available = available * blockBytes,
+                },
+                new() { Unit = VolumeUsage.Types.Unit.Inodes, Total = inodes, Used = inodes - freeInodes, Available = freeInodes },
+            ]
+            : throw Error(StatusCode.Internal, "stat did not print six numbers.");
+
+    private async Task<string> RunAsync(params string[] command) => Require(command[0], await TryRunAsync(command));
+
+    private static string Require(string program, ToolReply reply) => reply.ExitCode == 0
+        ? reply.Output.Trim()
+        : throw Error(StatusCode.Internal, $"{program} failed with exit code {reply.ExitCode}: {Quote(reply)}");
+
+    private static string Quote(ToolReply reply)
+    {
+        string text = string.Join(' ', $"{reply.Error} {reply.Output}".Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries));
+        return text[..Math.Min(text.Length, MaxQuotedCharacters)];
+    }
+
+    /// <summary>Has no timeout, because the program cannot be stopped while it waits for the device.</summary>
+    private async Task<ToolReply> TryRunAsync(params string[] command)
+    {
+        ToolReply reply;
+        try
+        {
+            using Socket runner = DescriptorSocket.CreateSocket();
+            await runner.ConnectAsync(new UnixDomainSocketEndPoint(socketPath));
+            await runner.SendAsync(new ToolRequest(key, command).ToBytes());
+            byte[] message = new byte[ToolRequest.MaxMessageBytes];
+            int length = await runner.ReceiveAsync(message);
+            reply = ToolReply.Parse(message.AsSpan(0, length));
+        }
+        catch (Exception e) when (e is SocketException or InvalidDataException)
+        {
+            throw Error(
+                StatusCode.Unavailable,
+                $"colo-keeper does not answer on {socketPath}, so {command[0]} cannot run. Check the keeper's pod on this node.");
+        }
+
+        return reply.Outcome switch
+        {
+            ToolOutcome.Exited => reply,
+            ToolOutcome.Busy => throw Error(StatusCode.Aborted, $"An earlier call for this volume has not ended: {reply.Error}."),
+            _ => throw Error(
+                StatusCode.FailedPrecondition,
+                $"{command[0]} cannot be started in the keeper's pod on this node ({reply.Error}). Use an agent image that contains it, "
+                + "and delete the keeper's pod so that it gets this image."),
+        };
+    }
+}
