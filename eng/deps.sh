@@ -45,6 +45,7 @@ kmod                modinfo
 prometheus          promtool
 etcd-server         etcd
 faketime            faketime
+xfsprogs            mkfs.xfs
 LIST
 }
 

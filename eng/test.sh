@@ -25,7 +25,7 @@ select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,EndToEnd}.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,EndToEnd,CsiNode}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done

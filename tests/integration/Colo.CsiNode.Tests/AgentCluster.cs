@@ -1,0 +1,84 @@
+using Colo.Testing;
+using Colo.Testing.Kube;
+
+namespace Colo.CsiNode.Tests;
+
+/// <summary>An API server, an operator and two agents. Node "a" also has a keeper and CSI. The tests play its kubelet.</summary>
+public sealed class AgentCluster : IAsyncLifetime
+{
+    private const string Namespace = "csi-node";
+
+    private readonly KubeApiServerFixture api = new();
+    private OperatorProcess? @operator;
+
+    internal TestNode Node { get; } = new();
+
+    internal ColoCluster Cluster { get; private set; } = null!;
+
+    internal AgentUnderTest Agent => Cluster["a"];
+
+    public async ValueTask InitializeAsync()
+    {
+        await api.InitializeAsync();
+        await Node.StartKeeperAsync();
+        await Node.StartToolsAsync();
+        Cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
+        await Cluster.AddNodeAsync(
+            "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory);
+        @operator = Cluster.StartOperator("--csi");
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await (@operator?.DisposeAsync() ?? ValueTask.CompletedTask);
+        await Cluster.DisposeAsync();
+        await Node.DisposeAsync();
+        await api.DisposeAsync();
+    }
+
+    /// <summary>Creates a volume, and a pod on node "a" that uses its claim.</summary>
+    /// <param name="primary">The node of the primary.</param>
+    internal async Task<Claim> CreateAsync(string kind, string primary = "a")
+    {
+        string name = Claim.NewName();
+        await Cluster.Admin.ApplyAsync(
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolume
+            metadata: {name: {{name}}, namespace: {{Namespace}}, annotations: {colo.dev/claim: {{Namespace}}/{{name}} } }
+            spec:
+              size: {{(kind == "xfs" ? 304 : 64)}}Mi
+              mode: HighAvailability
+              placement: {primaryNode: {{Cluster.Node(primary)}} }
+              failover: {policy: Manual}
+            ---
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: {{name}}, namespace: {{Namespace}} }
+            spec:
+              nodeName: {{Cluster.Node("a")}}
+              serviceAccountName: colo-agent
+              automountServiceAccountToken: false
+              containers: [{name: app, image: none}]
+              volumes: [{name: data, persistentVolumeClaim: {claimName: {{name}} } }]
+            """,
+            "--validate=false");
+        await Cluster.PhaseAsync(name, "Protected");
+        return new(Node, name, kind);
+    }
+
+    /// <summary>Waits until the former agent has ended, as the kubelet does.</summary>
+    internal async Task RestartAgentAsync(bool kill = true)
+    {
+        if (kill)
+        {
+            await Agent.KillAsync().WaitAsync(Tool.DefaultTimeout);
+        }
+        else
+        {
+            (await Agent.TerminateAsync()).ShouldBe(0, Agent.Log);
+        }
+
+        await Agent.StartAsync();
+    }
+}

@@ -1,0 +1,114 @@
+using System.Collections.Concurrent;
+using Colo.Agent.Devices;
+using Colo.Agent.Options;
+using Colo.Agent.Volumes;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Testing;
+using Grpc.Core;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Colo.CsiNode.Tests;
+
+/// <summary>The agent's CSI services in this process. Sockets, devices and mounts are real. The volumes are disks in memory.</summary>
+public sealed class MemoryNode : IAsyncLifetime, IVolumeFronts, IVolumeLookup
+{
+    private readonly ConcurrentDictionary<string, MemoryVolume> all = new(StringComparer.Ordinal);
+    private StagedVolumes volumes = null!;
+    private CsiServer server = null!;
+
+    internal TestNode Node { get; } = new();
+
+    internal TimeSpan AbandonTimeout { get; init; } = TimeSpan.FromMinutes(5);
+
+    public async ValueTask InitializeAsync()
+    {
+        await Node.StartToolsAsync();
+        CsiOptions options = new()
+        {
+            KubeletDirectory = Node.Options.KubeletDirectory, RunDirectory = Node.Options.RunDirectory, AbandonTimeout = AbandonTimeout,
+            MaxDirtyMib = 8,
+        };
+        volumes = new(options, this, this, TimeProvider.System, NullLogger<StagedVolumes>.Instance);
+        server = new(new() { NodeName = "node-a", Csi = options }, volumes, NullLoggerFactory.Instance);
+        await volumes.StartAsync(CancellationToken.None);
+        await server.StartAsync(CancellationToken.None);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await server.StopAsync(CancellationToken.None);
+        await server.DisposeAsync();
+        await volumes.StopAsync(CancellationToken.None);
+        await Node.DisposeAsync();
+    }
+
+    internal (Claim Claim, MemoryVolume Volume) Create(string kind)
+    {
+        const int SmallestXfsBytes = 301 << 20;
+        string name = Claim.NewName();
+        return (new(Node, name, kind), all[name] = new(kind == "xfs" ? SmallestXfsBytes : 16 << 20));
+    }
+
+    IVolumeFront IVolumeFronts.Open(FrontSpec spec) => all[spec.Name].Open(spec);
+
+    Task<FrontSpec> IVolumeLookup.FindAsync(string name, ConsumerAccess access, CancellationToken token) =>
+        all.TryGetValue(name, out MemoryVolume? volume)
+            ? Task.FromResult(new FrontSpec("default", name, "uid-" + name, volume.Disk.LengthBytes, access, 0))
+            : throw new RpcException(new(StatusCode.NotFound, name));
+}
+
+internal sealed class MemoryVolume(int lengthBytes)
+{
+    public MemoryDisk Disk { get; } = new(lengthBytes);
+
+    /// <summary>Applies to the next front.</summary>
+    public Task<long> Grant { get; set; } = Task.FromResult(1L);
+
+    /// <summary>The open front.</summary>
+    public MemoryFront? Front { get; private set; }
+
+    public MemoryFront Open(FrontSpec spec) =>
+        Front = Front is null ? new(this, spec) : throw new InvalidOperationException("the volume has an open front");
+
+    internal sealed class MemoryFront(MemoryVolume volume, FrontSpec spec) : IVolumeFront
+    {
+        public FrontSpec Spec => spec;
+
+        public Task<long> Granted { get; } = volume.Grant;
+
+        public bool IsRevoked { get; set; }
+
+        public string? Obstacle => IsRevoked ? "The grant was revoked." : Granted.IsCompleted ? null : "node-b uses the volume.";
+
+        public long LengthBytes => volume.Disk.LengthBytes;
+
+        public DeviceCapabilities Capabilities => volume.Disk.Capabilities;
+
+        public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+            Run(disk => disk.ReadAsync(offsetBytes, destination));
+
+        public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+            Run(disk => disk.WriteAsync(offsetBytes, source, flags));
+
+        public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            Run(disk => disk.WriteZeroesAsync(range, flags));
+
+        public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+            Run(disk => disk.DiscardAsync(range, flags));
+
+        public ValueTask<BlockStatus> FlushAsync() => Run(disk => disk.FlushAsync());
+
+        public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
+            Run(disk => disk.GetExtentsAsync(range, extents, maxExtents));
+
+        public ValueTask DisposeAsync()
+        {
+            (IsRevoked, volume.Front) = (true, null);
+            return ValueTask.CompletedTask;
+        }
+
+        private ValueTask<BlockStatus> Run(Func<MemoryDisk, ValueTask<BlockStatus>> request) =>
+            IsRevoked ? new(BlockStatus.IoError) : request(volume.Disk);
+    }
+}

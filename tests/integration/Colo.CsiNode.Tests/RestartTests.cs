@@ -1,0 +1,227 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Colo.Agent.Volumes;
+using Colo.Contracts;
+using Colo.Csi;
+using Colo.Linux.Devices;
+using Colo.Testing;
+using Grpc.Core;
+using Grpc.Net.Client;
+
+namespace Colo.CsiNode.Tests;
+
+/// <summary>Real agents and keepers are killed under staged volumes. Needs root, fio, e2fsprogs and xfsprogs.</summary>
+public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentCluster>
+{
+    /// <summary>Number of writes between two restarts, so that each agent ends under load.</summary>
+    private const int WritesPerAgent = 200;
+
+    private TestNode Node => cluster.Node;
+
+    [Fact]
+    public Task Ext4_survives_a_kill_and_an_orderly_restart_of_the_agent_under_load() => RestartUnderLoadAsync("ext4", "a", times: 2);
+
+    [Theory, Trait("Run", "faults")]
+    [InlineData("block", "a")]
+    [InlineData("ext4", "b")]
+    [InlineData("xfs", "a")]
+    public Task Twenty_restarts_under_load_cause_no_error_and_lose_no_block(string kind, string primary) =>
+        RestartUnderLoadAsync(kind, primary, times: 20);
+
+    [Fact]
+    public async Task An_agent_that_is_killed_while_mkfs_waits_for_it_ends_and_the_next_one_finishes_the_stage()
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        string pid = Node.File("mkfs.pid");
+        Node.Replace("mkfs.ext4", $"""kill -STOP {cluster.Agent.Pid}; echo $$ >{pid}.new; mv {pid}.new {pid}; exec $real "$@" """);
+        Task stage = claim.StageAsync();
+        await Eventually.TrueAsync(() => File.Exists(pid), "mkfs runs");
+        Node.Restore("mkfs.ext4");
+        string status = $"/proc/{(await File.ReadAllTextAsync(pid)).Trim()}/status";
+        await Eventually.TrueAsync(() => File.ReadAllText(status).Contains("disk sleep"), "mkfs waits for the device");
+        (await File.ReadAllTextAsync(status)).ShouldContain($"PPid:\t{Node.ToolsPid}\n");
+
+        await cluster.RestartAgentAsync();
+        await stage;
+        await claim.PublishAsync();
+        await claim.WriteAsync("works");
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    /// <summary>The agent dies after the program has done its work, and before it learns the result.</summary>
+    [Theory, Trait("Run", "faults")]
+    [InlineData("ext4", "mkfs.ext4")]
+    [InlineData("ext4", "mount")]
+    [InlineData("ext4", "umount")]
+    [InlineData("ext4", "losetup")]
+    [InlineData("block", "mount")]
+    public async Task A_call_can_be_repeated_after_the_agent_was_killed_in_it(string kind, string program)
+    {
+        Claim claim = await cluster.CreateAsync(kind);
+        Node.Replace(program, $"""$real "$@"; kill -KILL {cluster.Agent.Pid}""");
+        Task life = LiveAsync();
+        await cluster.Agent.WaitForExitAsync();
+        Node.Restore(program);
+        await cluster.Agent.StartAsync();
+        await life;
+        await claim.ShouldBeGoneAsync();
+        await ConsumersAreAsync(claim, 0);
+
+        async Task LiveAsync()
+        {
+            await claim.StartPodAsync();
+            await claim.WriteAsync("works");
+            await claim.StopPodAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_device_survives_the_death_of_the_keeper_and_then_that_of_the_agent()
+    {
+        Claim claim = await cluster.CreateAsync("block", primary: "b");
+        await claim.StartPodAsync();
+        await Node.Keeper.DisposeAsync();
+        await claim.WriteAsync("without a keeper");
+        await Node.StartKeeperAsync();
+        await Eventually.TrueAsync(() => Node.Keeper.Error.Contains("holds " + claim.Name), "the next keeper holds the device");
+
+        await cluster.RestartAgentAsync();
+        await claim.WriteAsync("resumed");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task A_device_that_was_lost_with_agent_and_keeper_is_reported_and_can_be_unstaged()
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        await cluster.Agent.KillAsync();
+        await Node.Keeper.DisposeAsync();
+
+        // The agent serves its replicas without a keeper.
+        await cluster.Agent.StartAsync();
+        await cluster.Cluster.PhaseAsync(claim.Name, "Protected");
+        await ConsumersAreAsync(claim, 0);
+        (await claim.StatsAsync()).VolumeCondition.Message.ShouldContain("was lost");
+        (await claim.TryWriteAsync("lost")).ExitCode.ShouldNotBe(0);
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+
+        await Node.StartKeeperAsync();
+        await cluster.Agent.LoggedAsync("holds 0 devices");
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task A_volume_of_an_earlier_boot_is_forgotten()
+    {
+        Claim claim = await cluster.CreateAsync("block");
+        await claim.StageAsync();
+        await cluster.Agent.KillAsync();
+        string file = Directory.GetFiles(Path.Combine(Node.Options.RunDirectory, "volumes"))
+            .Single(f => File.ReadAllText(f).Contains(claim.Name));
+        string state = await File.ReadAllTextAsync(file);
+        await File.WriteAllTextAsync(file, state.Replace(BootId.Current, "earlier", StringComparison.Ordinal));
+
+        await cluster.Agent.StartAsync();
+        await ConsumersAreAsync(claim, 0);
+        await Eventually.TrueAsync(() => TestNode.LoopsOf(claim.Name).Length == 0, "the device is detached");
+        File.Exists(file).ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task An_agent_that_is_killed_during_its_registration_offers_it_again()
+    {
+        using GrpcChannel channel = AgentUnderTest.OpenChannel(Node.Options.RegistrationSocket);
+        Registration.RegistrationClient kubelet = new(channel);
+        await cluster.Agent.LoggedAsync("is ready");
+        await Eventually.TrueAsync(() => AgentUnderTest.AnswersAsync(cluster.Agent.Client), "the agent answers");
+        await kubelet.GetInfoAsync(new());
+        await cluster.RestartAgentAsync();
+
+        using GrpcChannel next = AgentUnderTest.OpenChannel(Node.Options.RegistrationSocket);
+        kubelet = new(next);
+        using GrpcChannel csi = AgentUnderTest.OpenChannel((await kubelet.GetInfoAsync(new())).Endpoint);
+        (await new Csi.Node.NodeClient(csi).NodeGetInfoAsync(new())).NodeId.ShouldBe(cluster.Agent.Node);
+        await kubelet.NotifyRegistrationStatusAsync(new() { PluginRegistered = true });
+        await cluster.Agent.LoggedAsync("has registered");
+    }
+
+    [Fact]
+    public async Task Only_root_reaches_CSI_and_its_sockets_serve_nothing_else()
+    {
+        await Eventually.TrueAsync(() => AgentUnderTest.AnswersAsync(cluster.Agent.Client), "the agent answers");
+        await new Csi.Node.NodeClient(cluster.Agent.Channel).NodeGetInfoAsync(new()).ShouldFailAsync(StatusCode.Unimplemented);
+        foreach (string socket in new[] { Node.Options.Socket, Node.Options.RegistrationSocket, Node.Options.ToolsSocket })
+        {
+            (await Tool.RunAsync("stat", "--format=%u %a", socket)).EnsureSuccess().Trim().ShouldBe("0 700");
+        }
+
+        using GrpcChannel channel = AgentUnderTest.OpenChannel(Node.Options.Socket);
+        await new Contracts.Agent.AgentClient(channel).StatusAsync(new StatusRequest()).ShouldFailAsync(StatusCode.Unimplemented);
+        (await File.ReadAllTextAsync($"/proc/{cluster.Agent.Pid}/status")).ShouldNotMatch(@"VmLck:\s+0 kB");
+    }
+
+    [Fact]
+    public async Task A_volume_that_does_not_exist_is_not_found() =>
+        (await new Claim(Node, "missing", "ext4").StageAsync().ShouldFailAsync(StatusCode.NotFound)).ShouldContain("does not exist");
+
+    /// <summary>fio writes a file at random and compares all blocks, again and again. Every second restart is an orderly one.</summary>
+    private async Task RestartUnderLoadAsync(string kind, string primary, int times)
+    {
+        Claim claim = await cluster.CreateAsync(kind, primary);
+        await claim.StartPodAsync();
+        LoopDevice loop = TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem();
+        Task restarting = RestartAsync();
+        try
+        {
+            do
+            {
+                await Node.RunAsync(
+                    $"fio --name=restart --filename={claim.Data()} --size=8m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 "
+                    + "--verify_state_save=0 --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64");
+            }
+            while (!restarting.IsCompleted);
+        }
+        finally
+        {
+            await Task.WhenAny(restarting);
+        }
+
+        await restarting;
+        await claim.StopPodAsync();
+        await ConsumersAreAsync(claim, 0);
+        if (kind != "block")
+        {
+            Claim raw = claim with { Kind = "block" };
+            await raw.StartPodAsync();
+            await Node.RunAsync($"{(kind == "xfs" ? "xfs_repair -n" : "e2fsck -f -n")} {raw.Target()}");
+            await raw.StopPodAsync();
+        }
+
+        async Task RestartAsync()
+        {
+            for (int i = 0; i < times; i++)
+            {
+                long goal = CompletedWrites(loop) + WritesPerAgent;
+                await Eventually.TrueAsync(() => CompletedWrites(loop) >= goal, $"agent {i} completes {WritesPerAgent} writes");
+                await cluster.RestartAgentAsync(kill: i % 2 == 0);
+            }
+        }
+    }
+
+    private Task ConsumersAreAsync(Claim claim, int count) => Eventually.TrueAsync(
+        async () => ((await cluster.Cluster.VolumeAsync(claim.Name))["status"]?["consumers"] as JsonArray ?? []).Count == count,
+        $"the volume has {count} consumers");
+
+    private static long CompletedWrites(LoopDevice loop)
+    {
+        const int WritesColumn = 4;
+        string[] columns = File.ReadAllText($"/sys/block/loop{loop.Number}/stat").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return long.Parse(columns[WritesColumn], CultureInfo.InvariantCulture);
+    }
+}

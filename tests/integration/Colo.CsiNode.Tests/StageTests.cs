@@ -1,0 +1,241 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Testing;
+using Grpc.Core;
+using Mode = Colo.Csi.VolumeCapability.Types.AccessMode.Types.Mode;
+
+namespace Colo.CsiNode.Tests;
+
+/// <summary>Formatting, mounting, waiting and failing. Needs root, e2fsprogs and xfsprogs.</summary>
+public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
+{
+    private TestNode Node => host.Node;
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(9 << 20)]
+    [InlineData((16 << 20) - 1)]
+    public async Task A_disk_with_one_byte_of_data_is_not_formatted(int offset)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        volume.Disk.Content[offset] = 1;
+        (await claim.StageAsync().ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("not formatted");
+        volume.Disk.Writes.ShouldBe(0);
+        volume.Front.ShouldBeNull("the kubelet does not unstage after a final error");
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData((16 << 20) - (256 << 10))]
+    public async Task A_disk_is_not_formatted_after_a_read_error(int offset)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        volume.Disk.Fault = (request, at) => request == "read" && at == offset ? BlockStatus.IoError : BlockStatus.Ok;
+        await claim.StageAsync().ShouldFailAsync(StatusCode.Internal);
+        volume.Disk.Writes.ShouldBe(0);
+    }
+
+    [Fact]
+    public async Task A_filesystem_of_another_type_is_not_replaced()
+    {
+        Claim claim = host.Create("ext4").Claim;
+        await claim.StageAsync();
+        await (claim with { Kind = "xfs" }).StageAsync().ShouldFailAsync(StatusCode.AlreadyExists);
+        await claim.UnstageAsync();
+        (await (claim with { Kind = "xfs" }).StageAsync().ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("contains ext4");
+    }
+
+    /// <summary>A failed stage leaves nothing on the node, so the second one knows only the disk, as another node would.</summary>
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("xfs")]
+    public async Task A_filesystem_whose_mkfs_was_killed_is_made_again(string kind)
+    {
+        Claim claim = host.Create(kind).Claim;
+
+        // All of mkfs's writes happen except those to the superblock.
+        Node.Replace(
+            "mkfs." + kind,
+            """$real "$@"; dd if=/dev/zero of=$(echo "$@" | grep -o '/dev/loop[0-9]*') bs=4k count=1 conv=fsync; kill -KILL $$""");
+        (await claim.StageAsync().ShouldFailAsync(StatusCode.Internal)).ShouldContain("exit code 137");
+        Node.Restore("mkfs." + kind);
+        await claim.StartPodAsync();
+        await claim.WriteAsync("works");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task A_missing_mkfs_is_named()
+    {
+        Node.Replace("mkfs.ext4", null);
+        string text = await host.Create("ext4").Claim.StageAsync().ShouldFailAsync(StatusCode.FailedPrecondition);
+        Node.Restore("mkfs.ext4");
+        text.ShouldContain("mkfs.ext4 cannot be started");
+    }
+
+    [Fact]
+    public async Task A_filesystem_that_fsck_cannot_repair_is_not_mounted()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StageAsync();
+        await claim.UnstageAsync();
+        string image = Node.File(claim.Name);
+        await File.WriteAllBytesAsync(image, volume.Disk.Content.ToArray());
+        await Node.RunAsync($"printf 'clri <2>\\nssv state 2\\n' | debugfs -w -f - {image}");
+        (await File.ReadAllBytesAsync(image)).CopyTo(volume.Disk.Content);
+        (await claim.StageAsync().ShouldFailAsync(StatusCode.Internal)).ShouldContain("e2fsck cannot repair");
+    }
+
+    [Fact]
+    public async Task Mount_options_and_the_limit_of_dirty_pages_take_effect()
+    {
+        Claim claim = host.Create("ext4").Claim with { MountFlags = ["noatime", "commit=7"] };
+        await claim.StartPodAsync();
+        (await Node.RunAsync($"findmnt -no OPTIONS {claim.Target()}")).Split(',').Intersect(claim.MountFlags).Count().ShouldBe(2);
+        string limit = $"/sys/class/bdi/7:{TestNode.LoopsOf(claim.Name).Single().Number}/max_bytes";
+        if (File.Exists(limit))
+        {
+            // The kernel stores a share of its own limit, which changes with the free memory.
+            long.Parse(await File.ReadAllTextAsync(limit)).ShouldBeInRange(2 << 20, 24 << 20);
+        }
+
+        await claim.StopPodAsync();
+    }
+
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("block")]
+    public async Task A_second_pod_can_read_but_not_write_a_read_only_volume(string kind)
+    {
+        Claim claim = host.Create(kind).Claim;
+        await claim.StartPodAsync();
+        await claim.PublishAsync("reader", readOnly: true);
+        await claim.WriteAsync("first");
+        (await claim.TryWriteAsync("second", "reader")).ExitCode.ShouldNotBe(0);
+        (await claim.ReadAsync("reader")).ShouldBe("first");
+        await claim.PublishAsync("reader").ShouldFailAsync(StatusCode.AlreadyExists);
+
+        await claim.UnpublishAsync("reader");
+        await claim.WriteAsync("third");
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
+    public async Task ReadWriteMany_asks_for_shared_access_and_needs_a_block_device()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        claim = claim with { Mode = Mode.MultiNodeMultiWriter };
+        await claim.StageAsync().ShouldFailAsync(StatusCode.InvalidArgument);
+        await (claim with { Kind = "block" }).StageAsync();
+        volume.Front!.Spec.Access.ShouldBe(ConsumerAccess.Shared);
+        await claim.UnstageAsync();
+    }
+
+    [Fact]
+    public async Task A_stage_that_waits_for_its_grant_says_why_and_can_be_repeated()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("block");
+        TaskCompletionSource<long> grant = new();
+        volume.Grant = grant.Task;
+        await Eventually.TrueAsync(async () => (await StageBrieflyAsync(claim)).Contains("node-b uses"), "the call names the obstacle");
+        MemoryVolume.MemoryFront waiting = volume.Front.ShouldNotBeNull();
+        grant.SetResult(7);
+        await claim.StageAsync();
+        volume.Front.ShouldBeSameAs(waiting);
+        await claim.UnstageAsync();
+    }
+
+    [Fact]
+    public async Task A_front_is_closed_if_the_kubelet_gives_up_its_stage()
+    {
+        await using MemoryNode impatient = new() { AbandonTimeout = TimeSpan.FromMilliseconds(200) };
+        await impatient.InitializeAsync();
+        (Claim staged, MemoryVolume used) = impatient.Create("block");
+        await staged.StageAsync();
+        (Claim claim, MemoryVolume volume) = impatient.Create("block");
+        volume.Grant = new TaskCompletionSource<long>().Task;
+        await Eventually.TrueAsync(async () => (await StageBrieflyAsync(claim)).Contains("node-b uses"), "the front is open");
+        await Eventually.TrueAsync(() => volume.Front is null, "the front is closed");
+        used.Front.ShouldNotBeNull();
+        await staged.UnstageAsync();
+    }
+
+    [Theory]
+    [InlineData("mkfs.ext4")]
+    [InlineData("mount")]
+    [InlineData("umount")]
+    [InlineData("losetup")]
+    public async Task An_interrupted_call_aborts_others_until_its_program_ends_and_can_then_be_repeated(string program)
+    {
+        Claim claim = host.Create("ext4").Claim;
+        bool isStage = program is "mkfs.ext4" or "mount";
+        await (isStage ? Task.CompletedTask : claim.StageAsync());
+        string entered = Node.File(claim.Name + ".entered");
+        Node.Replace(program, $"""touch {entered}; while [ -e {entered} ]; do sleep 0.02; done; exec $real "$@" """);
+        using CancellationTokenSource interrupt = new();
+        Task call = isStage
+            ? Node.Client.NodeStageVolumeAsync(claim.StageRequest, cancellationToken: interrupt.Token).ResponseAsync
+            : Node.Client.NodeUnstageVolumeAsync(
+                new() { VolumeId = claim.Name, StagingTargetPath = claim.StagingPath }, cancellationToken: interrupt.Token).ResponseAsync;
+        await Eventually.TrueAsync(() => File.Exists(entered), $"{program} runs");
+        await interrupt.CancelAsync();
+        await call.ShouldFailAsync(StatusCode.Cancelled);
+        await Node.Client.NodePublishVolumeAsync(claim.PublishRequest()).ShouldFailAsync(StatusCode.Aborted);
+
+        Node.Restore(program);
+        File.Delete(entered);
+        await claim.StartPodAsync();
+        await claim.WriteAsync("works");
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("xfs")]
+    [InlineData("block")]
+    public async Task A_revoked_volume_reports_its_condition_and_can_be_unstaged(string kind)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create(kind);
+        await claim.StartPodAsync();
+        volume.Front!.IsRevoked = true;
+        (await claim.TryWriteAsync("lost")).ExitCode.ShouldNotBe(0);
+        (await claim.StatsAsync()).VolumeCondition.ShouldBe(new() { Abnormal = true, Message = "The grant was revoked." });
+        await claim.StopPodAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
+    public async Task A_new_pod_gets_a_new_device_after_the_pod_of_a_revoked_one_is_gone()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        volume.Front!.IsRevoked = true;
+        (await claim.PublishAsync("next").ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("First delete the pod");
+        await claim.UnpublishAsync();
+        await claim.PublishAsync("next");
+        (await claim.ReadAsync("next")).ShouldBe("kept");
+        await claim.UnstageAsync();
+        await claim.ShouldBeGoneAsync();
+    }
+
+    [Fact]
+    public async Task A_leaked_mount_neither_blocks_the_unstage_nor_keeps_unwritten_data()
+    {
+        Claim claim = host.Create("ext4").Claim;
+        await claim.StartPodAsync();
+        string leak = Node.File("leak");
+        await Node.RunAsync($"mkdir {leak} && mount --bind {claim.Target()} {leak} && echo unsynced >{claim.Data()}");
+        await claim.StopPodAsync();
+        await claim.StartPodAsync();
+        (await claim.ReadAsync()).ShouldBe("unsynced");
+        await claim.StopPodAsync();
+        await Node.RunAsync($"umount {leak}");
+    }
+
+    private static async Task<string> StageBrieflyAsync(Claim claim) => (await Should.ThrowAsync<RpcException>(
+        claim.Node.Client.NodeStageVolumeAsync(claim.StageRequest, deadline: DateTime.UtcNow.AddSeconds(1)).ResponseAsync)).Status.Detail;
+}
