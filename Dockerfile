@@ -5,16 +5,19 @@
 #
 # A tag can be moved to another image. For a release, run `make images`, which resolves the base images to digests.
 #
-# Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say):
+# Without a registry, any image with the .NET 10 SDK, and any with its ASP.NET runtime, will do (made from Debian, say). The agent's
+# also needs e2fsprogs, xfsprogs, mount and util-linux, or apt-get must be able to install them:
 #
-#   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
+#   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg AGENT_RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
 #
 # and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent}
-# (`dotnet publish src/Colo.Agent -c Release -o artifacts/publish/agent`) from the build context.
+# from the build context (`dotnet publish src/Colo.Agent -c Release -o artifacts/publish/agent`, and src/Colo.Keeper into the same folder).
 
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 # Without a shell and without a package manager; a debug container brings both.
 ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
+# With a package manager, because the keeper runs mkfs and mount from the agent's image.
+ARG AGENT_RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble
 # build | published
 ARG PUBLISHED_FROM=build
 
@@ -25,20 +28,24 @@ COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY src/ src/
 RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/operator
 RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
+RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
 
 FROM scratch AS published
 COPY artifacts/publish/ /publish/
 
 FROM ${PUBLISHED_FROM} AS programs
 
-# The agent runs as root: it owns the disks in its pools and the sockets of the guests. It needs no capability.
-FROM ${RUNTIME_IMAGE} AS agent
+# The agent runs as root: it owns the disks in its pools and the sockets of the guests. The image also contains colo-keeper.
+FROM ${AGENT_RUNTIME_IMAGE} AS agent
 LABEL org.opencontainers.image.title="colo-agent" \
       org.opencontainers.image.description="Holds the replicas of one node" \
       org.opencontainers.image.licenses="Apache-2.0"
 # Diagnostics would write into a file system that is read-only.
 ENV DOTNET_EnableDiagnostics=0 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1
 USER 0:0
+RUN has_tools() { for tool in mkfs.ext4 e2fsck mkfs.xfs blkid losetup mount findmnt; do command -v "$tool" || return 1; done; } && \
+    { has_tools || { apt-get update && apt-get install -y --no-install-recommends e2fsprogs xfsprogs mount util-linux && \
+      rm -rf /var/lib/apt/lists/* && has_tools; }; }
 WORKDIR /
 COPY --from=programs /publish/agent/ /app/
 EXPOSE 9540 9541 9542 9543

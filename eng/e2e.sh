@@ -29,9 +29,9 @@ publish() {
   local start=$SECONDS role project
   mkdir -p "$results"
   rm -rf artifacts/publish
-  for role in operator agent; do
+  for role in operator agent keeper; do
     project=src/Colo.${role^}
-    dotnet publish "$project" -c "$configuration" -p:RunAnalyzers=false -p:DebugType=none -o "artifacts/publish/$role" \
+    dotnet publish "$project" -c "$configuration" -p:RunAnalyzers=false -p:DebugType=none -o "artifacts/publish/${role/keeper/agent}" \
       -v quiet -nologo -clp:NoSummary >"$results/publish-$role.log" 2>&1 || { cat "$results/publish-$role.log" >&2; exit 1; }
   done
   dotnet build tests/cluster/Colo.Cluster -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 ||

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds REPOSITORY-operator:TAG and REPOSITORY-agent:TAG from base images that are pinned by digest.
-# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE and RUNTIME_IMAGE to use them again.
+# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE, RUNTIME_IMAGE and AGENT_RUNTIME_IMAGE
+# to use them again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 : "${REPOSITORY:?for example registry.example/colo}" "${TAG:?for example 0.1.0}"
@@ -14,8 +15,10 @@ pinned() {
 
 sdk=$(pinned SDK_IMAGE)
 runtime=$(pinned RUNTIME_IMAGE)
+agent_runtime=$(pinned AGENT_RUNTIME_IMAGE)
 for part in operator agent; do
+  [[ $part == agent ]] && base=$agent_runtime || base=$runtime
   docker build --target "$part" -t "$REPOSITORY-$part:$TAG" --build-arg "SDK_IMAGE=$sdk" --build-arg "RUNTIME_IMAGE=$runtime" \
-    --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=$runtime" .
+    --build-arg "AGENT_RUNTIME_IMAGE=$agent_runtime" --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=$base" .
 done
-echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime"
+echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime AGENT_RUNTIME_IMAGE=$agent_runtime"

@@ -33,6 +33,7 @@ main() {
   render operator-deployment.yaml manager/deployment.yaml --set tls.mode=certManager
   render poddisruptionbudget.yaml manager/poddisruptionbudget.yaml
   render agent-daemonset.yaml agent/daemonset.yaml --set tls.mode=certManager
+  render keeper-daemonset.yaml agent/keeper.yaml
   render admission-policy.yaml admission/policy.yaml
   render csi-policy.yaml admission/csi-policy.yaml
   render tls-certmanager.yaml certmanager/certificates.yaml --set tls.mode=certManager

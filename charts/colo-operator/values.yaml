@@ -85,7 +85,7 @@ agent:
   terminationGracePeriodSeconds: 40
   podLabels: {}
   podAnnotations: {}
-  # The agent runs as root (it owns the disks in the pools) without any capability.
+  # The agent runs as root (it owns the disks in the pools). It is privileged if csi.enabled, and otherwise has no capability.
   securityContext: {}             # merged over the default
 
 # The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
@@ -108,6 +108,15 @@ csi:
     # Fields of a volume's spec, such as {storagePool: fast, resync.maxBytesPerSecond: "100000000", csi.storage.k8s.io/fstype: xfs}.
     # The default of storagePool is the first of agent.pools.
     parameters: {}
+  kubeletDirectory: /var/lib/kubelet    # the kubelet's --root-dir
+  # The next three settings keep volumes moving on a node that is short of memory.
+  maxDirtyMiB: 32                 # written data of one volume that may wait in the page cache
+  lockMemory: true                # the agent's pages are never evicted (mlockall)
+  ioFlusher: true                 # the agent's allocations never wait for its own volumes (PR_SET_IO_FLUSHER)
+  keeper:
+    # For each of its two containers. A limit could end fsck, or the keeper that holds the devices.
+    resources:
+      requests: {cpu: 5m, memory: 32Mi}
 
 serviceAccounts:
   operator: {name: "", annotations: {}}

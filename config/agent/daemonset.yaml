@@ -62,6 +62,11 @@ spec:
             - --log-format=json
             # Mount the whole directory, because Kubernetes never updates a subPath mount.
             - --tls-directory=/etc/colo/tls
+            - --csi-kubelet-directory=/var/lib/kubelet
+            - --csi-run-directory=/run/colo/csi
+            - --csi-max-dirty-mib=32
+            - --csi-lock-memory=true
+            - --csi-io-flusher=true
           env:
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
@@ -88,10 +93,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-              - ALL
+            privileged: true
             readOnlyRootFilesystem: true
             runAsGroup: 0
             runAsUser: 0
@@ -104,6 +106,11 @@ spec:
             - {name: run, mountPath: /run/colo}
             - {name: memory-buffers, mountPath: /dev/shm/colo}
             - {name: tmp, mountPath: /tmp}
+            # Never mount the pods' directories here. An agent that ends with the last copy of a volume's mount would wait for itself.
+            - {name: csi-socket, mountPath: /var/lib/kubelet/plugins/csi.colo.dev}
+            - {name: csi-registration, mountPath: /var/lib/kubelet/plugins_registry}
+            - {name: dev, mountPath: /dev}
+            - {name: sys, mountPath: /sys}
             - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             - {name: tls, mountPath: /etc/colo/tls, readOnly: true}
       volumes:
@@ -115,6 +122,14 @@ spec:
           hostPath: {path: /dev/shm/colo, type: DirectoryOrCreate}
         - name: tmp
           emptyDir: {}
+        - name: csi-socket
+          hostPath: {path: /var/lib/kubelet/plugins/csi.colo.dev, type: DirectoryOrCreate}
+        - name: csi-registration
+          hostPath: {path: /var/lib/kubelet/plugins_registry, type: Directory}
+        - name: dev
+          hostPath: {path: /dev, type: Directory}
+        - name: sys
+          hostPath: {path: /sys, type: Directory}
         - name: service-account
           projected:
             sources:

@@ -1,2 +1,3 @@
 resources:
   - daemonset.yaml
+  - keeper.yaml

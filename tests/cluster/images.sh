@@ -57,7 +57,7 @@ make_base() {
   local store=$1/store version=$2 container root
   mkdir -p "$store"
   # Libraries for .NET: libssl, libstdc++, zlib; no ICU, since the project is built without cultures.
-  mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g \
+  mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g,e2fsprogs,xfsprogs,mount \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     bookworm "$work/debian.tar" 9>&-
   root=$(dotnet_root)
@@ -88,7 +88,8 @@ build_project() {
   for role in operator agent; do
     say "building colo-$role"
     "${build[@]}" build --quiet --isolation chroot --pull-never --target "$role" --tag "localhost/colo-$role:$tag" \
-      --build-arg PUBLISHED_FROM=published --build-arg "RUNTIME_IMAGE=$runtime_image" "$repo" >/dev/null
+      --build-arg PUBLISHED_FROM=published --build-arg "RUNTIME_IMAGE=$runtime_image" \
+      --build-arg "AGENT_RUNTIME_IMAGE=$runtime_image" "$repo" >/dev/null
     # A Docker archive saves the time for compressing the layers.
     rm -f "$out/$role.tar"
     "${build[@]}" push --quiet "localhost/colo-$role:$tag" "docker-archive:$out/$role.tar:localhost/colo-$role:$tag"

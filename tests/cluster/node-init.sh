@@ -36,9 +36,10 @@ bind_read_only() { mount --bind "$1" "$2"; mount -o remount,bind,ro "$2"; }
 make_devices() {
   mount -t tmpfs -o mode=755 dev dev
   local device
-  for device in null zero full random urandom tty kmsg fuse; do
+  for device in null zero full random urandom tty kmsg fuse loop-control; do
     [[ ! -c /dev/$device ]] || cp -a "/dev/$device" "dev/$device"
   done
+  for device in {0..127}; do mknod -m 600 "dev/loop$device" b 7 "$device"; done    # no devtmpfs creates them here
   mkdir dev/{pts,shm,mqueue}
   mount -t devpts -o newinstance,ptmxmode=0666,mode=620,gid=5 devpts dev/pts
   ln -s pts/ptmx dev/ptmx

@@ -1,4 +1,8 @@
 {{- $securityContext := dict "runAsUser" 0 "runAsGroup" 0 "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- if .Values.csi.enabled -}}
+{{- /* Only a privileged container may open /dev/fuse and the loop devices. */ -}}
+{{- $securityContext = dict "runAsUser" 0 "runAsGroup" 0 "privileged" true "readOnlyRootFilesystem" true -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -89,6 +93,13 @@ spec:
             - --tls-node-names-required=true
             {{- end }}
             {{- end }}
+            {{- if .Values.csi.enabled }}
+            - --csi-kubelet-directory={{ .Values.csi.kubeletDirectory }}
+            - --csi-run-directory={{ .Values.agent.runDirectory }}/csi
+            - --csi-max-dirty-mib={{ int .Values.csi.maxDirtyMiB }}
+            - --csi-lock-memory={{ .Values.csi.lockMemory }}
+            - --csi-io-flusher={{ .Values.csi.ioFlusher }}
+            {{- end }}
             {{- range .Values.agent.extraArgs }}
             - {{ . | quote }}
             {{- end }}
@@ -131,6 +142,13 @@ spec:
             - {name: run, mountPath: {{ .Values.agent.runDirectory }}}
             - {name: memory-buffers, mountPath: {{ .Values.agent.memoryBuffer.path }}}
             - {name: tmp, mountPath: /tmp}
+            {{- if .Values.csi.enabled }}
+            # Never mount the pods' directories here. An agent that ends with the last copy of a volume's mount would wait for itself.
+            - {name: csi-socket, mountPath: {{ .Values.csi.kubeletDirectory }}/plugins/csi.colo.dev}
+            - {name: csi-registration, mountPath: {{ .Values.csi.kubeletDirectory }}/plugins_registry}
+            - {name: dev, mountPath: /dev}
+            - {name: sys, mountPath: /sys}
+            {{- end }}
             - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- if include "colo-operator.signsAgents" . }}
             - {name: authority, mountPath: /etc/colo/authority, readOnly: true}
@@ -152,6 +170,16 @@ spec:
           {{- end }}
         - name: tmp
           emptyDir: {}
+        {{- if .Values.csi.enabled }}
+        - name: csi-socket
+          hostPath: {path: {{ .Values.csi.kubeletDirectory }}/plugins/csi.colo.dev, type: DirectoryOrCreate}
+        - name: csi-registration
+          hostPath: {path: {{ .Values.csi.kubeletDirectory }}/plugins_registry, type: Directory}
+        - name: dev
+          hostPath: {path: /dev, type: Directory}
+        - name: sys
+          hostPath: {path: /sys, type: Directory}
+        {{- end }}
         - name: service-account
           projected:
             sources:

@@ -16,6 +16,7 @@ public sealed class ReleaseImageTests
         foreach (string build in builds)
         {
             build.ShouldMatch($@"--build-arg SDK_IMAGE=\S+@{Digest} --build-arg RUNTIME_IMAGE=\S+@{Digest} ");
+            build.ShouldMatch($@"--build-arg AGENT_RUNTIME_IMAGE=\S+@{Digest} ");
         }
     }
 

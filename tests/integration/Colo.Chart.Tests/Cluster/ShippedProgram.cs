@@ -35,8 +35,9 @@ internal sealed class ShippedProgram : IAsyncDisposable
             "--set", "agent.listenAddress=127.0.0.1", "--set", $"agent.ports.metrics={metrics}",
             "--set", $"agent.ports.grpc={LoopbackPort.FindFree()}",
             "--set", $"agent.ports.replication={LoopbackPort.FindFree()}", "--set", $"agent.runDirectory={root}",
+            "--set", $"csi.kubeletDirectory={root}/kubelet",
             "--set", $"agent.pools[0].name=default,agent.pools[0].path={root}/pool", "--set", $"agent.memoryBuffer.path={root}/memory"))
-            .Single(m => m.Kind == "DaemonSet");
+            .Single(m => m.IsAgent);
         return await StartAsync(cluster, "agent", daemonSet, node, root, $"127.0.0.1:{metrics}");
     }
 

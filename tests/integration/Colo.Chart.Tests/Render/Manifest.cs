@@ -18,6 +18,8 @@ internal sealed record Manifest(JsonObject Content)
 
     public string Id => $"{Kind}/{Name}";
 
+    public bool IsAgent => Kind == "DaemonSet" && Name.EndsWith("-agent", StringComparison.Ordinal);
+
     /// <summary>The only container of its pods.</summary>
     public JsonNode Container => Spec["template"]!["spec"]!["containers"]!.AsArray().ShouldHaveSingleItem()!;
 

@@ -52,10 +52,10 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task An_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
+    public async Task Without_CSI_an_agent_gets_only_the_network_pools_sockets_and_buffers_of_its_node()
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set-json",
+            ColoChart.Newest, "--set", "csi.enabled=false", "--set-json",
             """agent.pools=[{"name":"default","path":"/var/lib/colo/default"},{"name":"fast","path":"/mnt/nvme","type":"Directory"}]"""))
             .Single(m => m.Kind == "DaemonSet");
         JsonNode pod = daemonSet.Spec["template"]!["spec"]!;
@@ -80,10 +80,25 @@ public sealed class RenderTests
         }
     }
 
+    /// <summary>An agent that ends with the last copy of a volume's mount would wait for its own device.</summary>
+    [Fact]
+    public async Task Only_the_keepers_pod_sees_the_mounts_of_volumes_and_no_upgrade_replaces_it()
+    {
+        IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "csi.kubeletDirectory=/k");
+        Manifest agent = manifests.Single(m => m.IsAgent), keeper = manifests.Single(m => m.Id == "DaemonSet/colo-operator-keeper");
+        agent.Arguments.ShouldContain("--csi-kubelet-directory=/k");
+        agent.Container["volumeMounts"]!.AsArray().Select(m => (string)m!["mountPath"]!)
+            .Where(path => path.StartsWith("/k", StringComparison.Ordinal)).ShouldBe(["/k/plugins/csi.colo.dev", "/k/plugins_registry"]);
+        keeper.Spec["template"]!["spec"]!["containers"]![1]!["volumeMounts"]!.AsArray()
+            .Where(m => (string?)m!["mountPropagation"] == "Bidirectional").Select(m => (string)m!["mountPath"]!)
+            .ShouldBe(["/k/pods", "/k/plugins"]);
+        ((string?)keeper.Spec["updateStrategy"]!["type"]).ShouldBe("OnDelete");
+    }
+
     [Fact]
     public async Task Agents_are_upgraded_one_by_one_and_stay_on_cordoned_nodes()
     {
-        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.Kind == "DaemonSet");
+        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
         ((long)daemonSet.Spec["updateStrategy"]!["rollingUpdate"]!["maxUnavailable"]!).ShouldBe(1);
         JsonNode pod = daemonSet.Spec["template"]!["spec"]!;
         JsonNode toleration = pod["tolerations"]!.AsArray().ShouldHaveSingleItem()!;
@@ -96,7 +111,7 @@ public sealed class RenderTests
     {
         Manifest daemonSet = (await ColoChart.TemplateAsync(
             ColoChart.Newest, "--set", "agent.memoryBuffer.type=emptyDir", "--set", "agent.memoryBuffer.sizeLimit=1Gi"))
-            .Single(m => m.Kind == "DaemonSet");
+            .Single(m => m.IsAgent);
         daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Single(v => (string)v!["name"]! == "memory-buffers")!["emptyDir"]!
             .ToJsonString().ShouldBe("""{"medium":"Memory","sizeLimit":"1Gi"}""");
 
@@ -112,7 +127,7 @@ public sealed class RenderTests
             ColoChart.Newest, "--set", "image.repository=registry.example/x/colo", "--set", "image.tag=v7",
             "--set", $"image.digest.agent={digest}");
         ((string?)manifests.Single(m => m.Kind == "Deployment").Container["image"]).ShouldBe("registry.example/x/colo-operator:v7");
-        ((string?)manifests.Single(m => m.Kind == "DaemonSet").Container["image"]).ShouldBe($"registry.example/x/colo-agent@{digest}");
+        ((string?)manifests.Single(m => m.IsAgent).Container["image"]).ShouldBe($"registry.example/x/colo-agent@{digest}");
     }
 
     [Fact]
@@ -137,7 +152,7 @@ public sealed class RenderTests
         manifests.Count(m => m.Kind == "Secret").ShouldBe(secrets);
         manifests.Count(m => m.Kind == "Certificate").ShouldBe(certificates);
         bool isOn = mode != "none";
-        manifests.Single(m => m.Kind == "DaemonSet").Arguments.Any(a => a.StartsWith("--tls-", StringComparison.Ordinal)).ShouldBe(isOn);
+        manifests.Single(m => m.IsAgent).Arguments.Any(a => a.StartsWith("--tls-", StringComparison.Ordinal)).ShouldBe(isOn);
         manifests.Single(m => m.Kind == "Deployment").Arguments.Any(a => a.StartsWith("--tls-", StringComparison.Ordinal)).ShouldBe(isOn);
     }
 
@@ -158,24 +173,24 @@ public sealed class RenderTests
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestTcp.enabled=true");
         manifests.Single(m => m.Kind == "Deployment").Arguments.ShouldContain("--guest-tcp=true");
-        manifests.Single(m => m.Kind == "DaemonSet").Arguments.ShouldContain("--guest-listen=0.0.0.0:9542");
-        manifests.Single(m => m.Kind == "DaemonSet").Arguments.ShouldContain("--guest-tls=auto");
+        manifests.Single(m => m.IsAgent).Arguments.ShouldContain("--guest-listen=0.0.0.0:9542");
+        manifests.Single(m => m.IsAgent).Arguments.ShouldContain("--guest-tls=auto");
         IReadOnlyList<Manifest> without = await ColoChart.TemplateAsync(ColoChart.Newest);
         without.Single(m => m.Kind == "Deployment").Arguments.ShouldNotContain(a => a.StartsWith("--guest-tcp", StringComparison.Ordinal));
-        without.Single(m => m.Kind == "DaemonSet").Arguments
+        without.Single(m => m.IsAgent).Arguments
             .ShouldNotContain(a => a.StartsWith("--guest-listen", StringComparison.Ordinal));
     }
 
     [Fact]
     public async Task A_guests_socket_belongs_to_the_group_of_KubeVirts_QEMU_without_a_capability()
     {
-        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.Kind == "DaemonSet");
+        Manifest daemonSet = (await ColoChart.TemplateAsync(ColoChart.Newest)).Single(m => m.IsAgent);
         daemonSet.Arguments.ShouldContain("--guest-socket-group=107");
         daemonSet.Arguments.ShouldContain("--guest-socket-mode=0660");
         daemonSet.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"]!.ToJsonString().ShouldBe("[107]");
 
         Manifest rootOnly = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "agent.guestSocket.group=null"))
-            .Single(m => m.Kind == "DaemonSet");
+            .Single(m => m.IsAgent);
         rootOnly.Arguments.ShouldNotContain(a => a.StartsWith("--guest-socket-group", StringComparison.Ordinal));
         rootOnly.Spec["template"]!["spec"]!["securityContext"]!["supplementalGroups"].ShouldBeNull();
     }
@@ -184,7 +199,7 @@ public sealed class RenderTests
     public async Task By_default_each_nodes_agent_asks_for_a_certificate_of_its_own_and_none_is_shared()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest);
-        Manifest daemonSet = manifests.Single(m => m.Kind == "DaemonSet"), deployment = manifests.Single(m => m.Kind == "Deployment");
+        Manifest daemonSet = manifests.Single(m => m.IsAgent), deployment = manifests.Single(m => m.Kind == "Deployment");
         daemonSet.Arguments.ShouldContain("--tls-signer=colo.dev/agent");
         daemonSet.Arguments.ShouldContain("--tls-node-names-required=true");
         deployment.Arguments.ShouldContain("--signing-key-file=/etc/colo/authority/tls.key");
@@ -200,7 +215,7 @@ public sealed class RenderTests
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest);
         manifests.ShouldNotContain(m => m.Kind == "ConfigMap");
         manifests.Single(m => m.Id == "Secret/colo-operator-authority").Content["data"]!.AsObject().Select(d => d.Key).ShouldBe(["ca.crt"]);
-        JsonArray volumes = manifests.Single(m => m.Kind == "DaemonSet").Spec["template"]!["spec"]!["volumes"]!.AsArray();
+        JsonArray volumes = manifests.Single(m => m.IsAgent).Spec["template"]!["spec"]!["volumes"]!.AsArray();
         volumes.Where(v => v!["secret"] is not null).Select(v => (string)v!["secret"]!["secretName"]!)
             .ShouldBe(["colo-operator-authority"]);
     }
@@ -209,7 +224,7 @@ public sealed class RenderTests
     public async Task Node_certificates_are_mounted_from_the_host_and_required()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "tls.agentHostPath=/etc/pki/colo");
-        Manifest daemonSet = manifests.Single(m => m.Kind == "DaemonSet");
+        Manifest daemonSet = manifests.Single(m => m.IsAgent);
         daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Single(v => (string)v!["name"]! == "tls")!["hostPath"]!
             .ToJsonString().ShouldBe("""{"path":"/etc/pki/colo","type":"Directory"}""");
         daemonSet.Arguments.ShouldContain("--tls-node-names-required=true");
