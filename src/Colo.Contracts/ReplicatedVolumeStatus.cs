@@ -56,6 +56,9 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>
     public IReadOnlyList<ReplicaStatus> Replicas { get; init; } = [];
 
+    /// <summary>Nodes that ask to use the volume and may not use it now. At most 8 are listed.</summary>
+    public IReadOnlyList<WaitingConsumer>? WaitingConsumers { get; init; }
+
     /// <summary>The NBD endpoint for the guest.</summary>
     public VolumeEndpoint? Endpoint { get; init; }
 
@@ -130,6 +133,15 @@ public sealed record ReplicaStatus
 
     /// <summary>Description of the replica's fault.</summary>
     public string? Error { get; init; }
+}
+
+public sealed record WaitingConsumer
+{
+    /// <summary>Name of the node.</summary>
+    public required string Node { get; init; }
+
+    /// <summary>The reason why the node may not use the volume.</summary>
+    public string Message { get; init; } = "";
 }
 
 public sealed record VolumeEndpoint

@@ -18,6 +18,10 @@ rules:
   - apiGroups: [cdi.kubevirt.io]
     resources: [storageprofiles]
     verbs: [get, patch]
+  # A node gets a volume only if one of its pods uses the claim.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
   {{- if $sidecars }}
   # The sidecar removes the selected node from a claim that did not fit.
   - apiGroups: [""]

@@ -20,6 +20,11 @@ public static class StatusView
         ReplicatedVolumeStatus status = volume.Status ?? new ReplicatedVolumeStatus();
         Section(console, "Volume", VolumeGrid(volume, status, now));
         Section(console, "Replicas", Replicas(status, now), wrap: false);
+        if (status.Consumers?.Count > 0 || status.WaitingConsumers?.Count > 0)
+        {
+            Section(console, "Consumers", Consumers(status));
+        }
+
         Section(console, "Checkpoint", Checkpoint(volume.Spec, status, now));
         if (status.Buffer is { } buffer)
         {
@@ -112,6 +117,23 @@ public static class StatusView
         }
 
         return table;
+    }
+
+    private static Grid Consumers(ReplicatedVolumeStatus status)
+    {
+        Grid grid = Pairs();
+        foreach (VolumeConsumer consumer in status.Consumers ?? [])
+        {
+            string place = consumer.Node == status.CurrentPrimary ? "on the primary's node" : "over the network";
+            Pair(grid, consumer.Node, FormattableString.Invariant($"{consumer.Access}, token {consumer.Token}, {place}"));
+        }
+
+        foreach (WaitingConsumer waiting in status.WaitingConsumers ?? [])
+        {
+            grid.AddRow(SafeText.Of(waiting.Node + ":"), SafeText.Of(waiting.Message, new Style(Color.Yellow)));
+        }
+
+        return grid;
     }
 
     private static Grid Checkpoint(ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status, DateTimeOffset now)

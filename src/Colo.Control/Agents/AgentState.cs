@@ -8,6 +8,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private readonly Lock guard = new();
     private readonly Dictionary<string, VolumeStatus> volumes = new(StringComparer.Ordinal);
     private readonly Dictionary<string, long> announcedAt = new(StringComparer.Ordinal);
+    private Dictionary<string, FrontStatus> fronts = new(StringComparer.Ordinal);
     private NodeStatus? status;
     private string? address;
     private string? fault;
@@ -47,7 +48,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         lock (guard)
         {
             return answers
-                ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid))
+                ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid)) { Front = fronts.GetValueOrDefault(uid) }
                 : new(node, Silence, lastSeen, status, null) { WasStopping = stopping };
         }
     }
@@ -57,6 +58,14 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         lock (guard)
         {
             return volumes.ContainsKey(uid);
+        }
+    }
+
+    public bool HasFrontOf(string uid)
+    {
+        lock (guard)
+        {
+            return fronts.ContainsKey(uid);
         }
     }
 
@@ -103,7 +112,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         }
     }
 
-    public void Receive(NodeStatus now) => Apply(now, [], []);
+    public void Receive(NodeStatus now) => Apply(now, [], [], isInOrder: true);
 
     /// <exception cref="InvalidDataException">The agent reports more than <see cref="ReportLimits"/> allow.</exception>
     public void Receive(VolumeStatus now)
@@ -128,7 +137,11 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// <param name="askedAt">
     /// <see cref="MessageCount"/> at the start of the poll. A slow reply must not overwrite newer reports from the stream.
     /// </param>
-    public void Apply(string uid, StatusReply reply, long askedAt)
+    /// <param name="isInOrder">
+    /// Fronts are taken only from reports that arrive in order. An older list would make the operator revoke a consumer that it has just
+    /// granted.
+    /// </param>
+    public void Apply(string uid, StatusReply reply, long askedAt, bool isInOrder)
     {
         lock (guard)
         {
@@ -137,7 +150,8 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             Apply(
                 reply.Node,
                 [.. reply.Volumes.Where(v => IsCurrent(v.Uid))],
-                [.. volumes.Keys.Where(known => (uid.Length == 0 || known == uid) && !said.Contains(known) && IsCurrent(known))]);
+                [.. volumes.Keys.Where(known => (uid.Length == 0 || known == uid) && !said.Contains(known) && IsCurrent(known))],
+                isInOrder);
         }
     }
 
@@ -145,7 +159,8 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// Applies all reports atomically, so that a reachable node never appears empty. Notifies under the lock to keep the order. Handlers
     /// must not block.
     /// </summary>
-    private void Apply(NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone)
+    private void Apply(
+        NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone, bool isInOrder = false)
     {
         present = [.. present.Select(ReportCheck.OrFaulted)];
         if (now is not null)
@@ -158,6 +173,11 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             if (now is not null && now.Pools.DistinctBy(p => p.Name).Count() != now.Pools.Count)
             {
                 throw new InvalidDataException("it reports two pools of one name");
+            }
+
+            if (now is not null && isInOrder)
+            {
+                KeepFronts(now);
             }
 
             if (now is not null && (status is null || ReportDiff.Differs(status, now)))
@@ -183,6 +203,24 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             }
 
             Receive();
+        }
+    }
+
+    /// <summary>The fronts of an unreachable agent do not count, so all of them change when it is back.</summary>
+    private void KeepFronts(NodeStatus now)
+    {
+        if (now.Fronts.Count > ReportLimits.MaxFronts)
+        {
+            throw new InvalidDataException($"it reports {now.Fronts.Count} fronts, and at most {ReportLimits.MaxFronts} are allowed");
+        }
+
+        Dictionary<string, FrontStatus> before = fronts;
+        fronts = now.Fronts.Where(f => f.Access is ConsumerAccess.Exclusive or ConsumerAccess.Shared).DistinctBy(f => f.Uid)
+            .ToDictionary(f => f.Uid, StringComparer.Ordinal);
+        foreach (string uid in before.Keys.Union(fronts.Keys, StringComparer.Ordinal)
+            .Where(uid => !answers || !Equals(before.GetValueOrDefault(uid), fronts.GetValueOrDefault(uid))))
+        {
+            changed(new AgentChange(node, uid));
         }
     }
 

@@ -34,8 +34,9 @@ internal sealed class AgentStream : IAsyncDisposable
 
     public AgentConnection Connection { get; }
 
+    /// <param name="isInOrder">No stream is open, so the reply cannot overtake a message or be overtaken.</param>
     /// <returns>The error, or null on success.</returns>
-    public async Task<string?> AskAsync(string uid, CancellationToken token)
+    public async Task<string?> AskAsync(string uid, bool isInOrder, CancellationToken token)
     {
         long askedAt = state.MessageCount;
         AgentPoll poll = await AgentPoll.AskAsync(Connection.Client, uid, options.ReplyTimeout, token);
@@ -52,7 +53,7 @@ internal sealed class AgentStream : IAsyncDisposable
 
         try
         {
-            state.Apply(uid, reply, askedAt);
+            state.Apply(uid, reply, askedAt, isInOrder);
             return null;
         }
         catch (InvalidDataException e)
@@ -71,7 +72,7 @@ internal sealed class AgentStream : IAsyncDisposable
 
         try
         {
-            return await AskAsync(uid, token);
+            return await AskAsync(uid, isInOrder: false, token);
         }
         finally
         {
@@ -118,7 +119,7 @@ internal sealed class AgentStream : IAsyncDisposable
     {
         try
         {
-            if (await AskAsync("", token) is { } fault)
+            if (await AskAsync("", isInOrder: true, token) is { } fault)
             {
                 return fault;
             }
@@ -169,7 +170,7 @@ internal sealed class AgentStream : IAsyncDisposable
             TimeSpan pause = state.Rate.Count(bytes: 0, statuses: 1);
             Arrive(call.ResponseStream.Current);
             await Task.Delay(pause, time, token);
-            if (!isOpen && await AskAsync("", end.Token) is { } fault)
+            if (!isOpen && await AskAsync("", isInOrder: false, end.Token) is { } fault)
             {
                 return $"its stream is open, but: {fault}";
             }
@@ -186,7 +187,7 @@ internal sealed class AgentStream : IAsyncDisposable
         for (int asked = 0; asked < times; asked++)
         {
             await Task.Delay(options.PollInterval, time, token);
-            if (await AskAsync("", token) is { } fault)
+            if (await AskAsync("", isInOrder: true, token) is { } fault)
             {
                 return fault;
             }

@@ -68,6 +68,8 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
 
     public IReadOnlyCollection<string> NodesOf(string uid) => [.. states.Where(m => m.Value.Holds(uid)).Select(m => m.Key)];
 
+    public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => [.. states.Where(m => m.Value.HasFrontOf(uid)).Select(m => m.Key)];
+
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         Task.FromResult<IReadOnlyList<ObservedAgent>>([.. nodes.Select(node => StateOf(node).Look(uid))]);
 
@@ -103,7 +105,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
         }
 
         // The poll failed before the stream did. Report the agent as unreachable since just now.
-        return known with { SilentFor = TimeSpan.FromTicks(1), Volume = null };
+        return known with { SilentFor = TimeSpan.FromTicks(1), Volume = null, Front = null };
     }
 
     private void Disconnect(string node, string reason)

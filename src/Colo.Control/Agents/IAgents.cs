@@ -15,6 +15,9 @@ public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffs
     public bool Answers => SilentFor == TimeSpan.Zero;
 
     public bool WasStopping { get; init; }
+
+    /// <summary>Null if the agent is unreachable, or neither uses this volume nor asks for it.</summary>
+    public FrontStatus? Front { get; init; }
 }
 
 /// <summary>The reconciler's access to the agents. Thread-safe.</summary>
@@ -28,6 +31,9 @@ public interface IAgents
 
     /// <summary>True if <see cref="NodesOf"/> comes from the agents' own reports, which are not trusted.</summary>
     bool NodesAreClaims => false;
+
+    /// <summary>The nodes whose last report has a front of this volume.</summary>
+    IReadOnlyCollection<string> NodesWithFrontOf(string uid) => [];
 
     /// <summary>Returns cached reports, or polls if there is no cache. Does not throw for unreachable nodes.</summary>
     Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);

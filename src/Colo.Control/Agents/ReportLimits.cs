@@ -10,8 +10,14 @@ namespace Colo.Control;
 /// <summary>Limits on reports, so that a compromised agent cannot exhaust the control plane's memory.</summary>
 internal static class ReportLimits
 {
-    /// <summary>An ordinary status of a volume or node has less than 1 KiB. Its longest part is an error message.</summary>
+    /// <summary>An ordinary status of a volume has less than 1 KiB. Its longest part is an error message.</summary>
     public const int MaxStatusBytes = 16 << 10;
+
+    /// <summary>The volumes that the pods of one node use.</summary>
+    public const int MaxFronts = 256;
+
+    /// <summary>The front of a claim's volume has about 110 bytes. This status and one of a volume fit into a small reply.</summary>
+    public const int MaxNodeStatusBytes = 47 << 10;
 
     /// <summary>Limit per message: one status for each volume (--max-volumes is at most 4,096), and one for the node.</summary>
     public const int MaxStatuses = 4096 + 1;
@@ -27,6 +33,9 @@ internal static class ReportLimits
 
     /// <summary>Fields of one status at all depths, with each element of a list. Enough for 80 pools.</summary>
     public const int MaxStatusFields = 1024;
+
+    /// <summary>A front counts as six fields.</summary>
+    public const int MaxNodeStatusFields = MaxStatusFields + (MaxFronts * 6);
 
     /// <summary>Fields of one reply at all depths.</summary>
     public const int MaxReplyFields = MaxStatuses * 160;
@@ -81,29 +90,32 @@ internal sealed class ReplyCheck(Action<int>? received) : Interceptor
             {
                 received?.Invoke(context.PayloadLength);
                 byte[] message = context.PayloadAsNewBuffer();
-                Require(message);
+                Require(message, type);
                 CountFields(message, type, ReportLimits.MaxReplyFields);
                 return (T)parser.ParseFrom(message);
             });
     }
 
     /// <summary>Every reply is small or consists of statuses, so limit the size and number of top-level fields.</summary>
-    private static void Require(byte[] message)
+    private static void Require(byte[] message, MessageDescriptor type)
     {
         using CodedInputStream fields = new(message);
         int count = 0;
         long before = 0;
-        while (fields.ReadTag() != 0)
+        while (fields.ReadTag() is var tag and not 0)
         {
+            int maxBytes = IsNodeStatus(type.FindFieldByNumber(WireFormat.GetTagFieldNumber(tag)))
+                ? ReportLimits.MaxNodeStatusBytes
+                : ReportLimits.MaxStatusBytes;
             fields.SkipLastField();
             if (++count > ReportLimits.MaxStatuses)
             {
                 throw Refused($"more than {ReportLimits.MaxStatuses - 1} volumes");
             }
 
-            if (fields.Position - before > ReportLimits.MaxStatusBytes)
+            if (fields.Position - before > maxBytes)
             {
-                throw Refused($"a status of {fields.Position - before} bytes, and at most {ReportLimits.MaxStatusBytes} are allowed");
+                throw Refused($"a status of {fields.Position - before} bytes, and at most {maxBytes} are allowed");
             }
 
             before = fields.Position;
@@ -126,7 +138,8 @@ internal sealed class ReplyCheck(Action<int>? received) : Interceptor
 
             if (field is { FieldType: FieldType.Message } && WireFormat.GetTagWireType(tag) == WireFormat.WireType.LengthDelimited)
             {
-                count += CountFields(input.ReadBytes().ToByteArray(), field.MessageType, ReportLimits.MaxStatusFields);
+                int inner = IsNodeStatus(field) ? ReportLimits.MaxNodeStatusFields : ReportLimits.MaxStatusFields;
+                count += CountFields(input.ReadBytes().ToByteArray(), field.MessageType, inner);
             }
             else
             {
@@ -141,6 +154,9 @@ internal sealed class ReplyCheck(Action<int>? received) : Interceptor
 
         return count;
     }
+
+    private static bool IsNodeStatus(FieldDescriptor? field) =>
+        field is { FieldType: FieldType.Message } && field.MessageType == NodeStatus.Descriptor;
 
     private static RpcException Refused(string what) => new(new Status(StatusCode.OutOfRange, $"the agent reports {what}"));
 }

@@ -103,6 +103,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         bool addsOnlyId = replace.Next with { Initialized = replace.Expected.Initialized } == replace.Expected;
         return addsOnlyId && change is { Done: true, Current.RecordId.Length: 0 }
             ? ActionOutcome.Failure("the API server drops status.recordId: install the CustomResourceDefinition of this version")
+            : change is { Done: true, Current.Consumers.Count: 0 } && replace.Next.Consumers.Count > 0
+            ? ActionOutcome.Failure("the API server drops status.consumers: install the CustomResourceDefinition of this version")
             : change.Done
             ? ActionOutcome.Success(
                 $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }

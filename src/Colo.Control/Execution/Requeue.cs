@@ -9,11 +9,20 @@ internal static class Requeue
     /// <summary>Refresh interval during a verify, which may take hours.</summary>
     private static readonly TimeSpan VerifyProgress = TimeSpan.FromSeconds(10);
 
+    /// <summary>Neither the deletion of a pod nor the growing silence of an agent causes a notification.</summary>
+    private static readonly TimeSpan WaitingConsumer = TimeSpan.FromSeconds(1);
+
     /// <summary>Fallback for a missed notification.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(30);
 
     /// <param name="backoff">The remaining backoff after a failure.</param>
-    public static TimeSpan After(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff) =>
+    public static TimeSpan After(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff)
+    {
+        TimeSpan delay = ForReplicas(plan, input, agents, backoff);
+        return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
+    }
+
+    private static TimeSpan ForReplicas(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff) =>
         backoff is { } left ? left
         : !agents.AnnouncesChanges ? plan.RecheckAfter
         : plan.State switch

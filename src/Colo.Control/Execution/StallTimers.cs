@@ -26,6 +26,12 @@ internal sealed class StallTimers(TimeProvider time)
         bool isSteady = Measure(ref attached, primary is { Connected: true }, primary?.PeerNode) >= SteadyResync;
         hasTriedToFill &= !isInSync && !isSteady && secondary is { Answers: true }
             && primary is { Serves: true, State: not (ReplicaState.FailingOver or ReplicaState.FailoverFailed) };
+        if (held.Subject is VolumeRecord before && record?.Term == before.Term && !record.Consumers.SequenceEqual(before.Consumers))
+        {
+            // The control plane made this change. It does not show that the primary can reach the record.
+            held.Subject = record;
+        }
+
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary }, record),

@@ -6,5 +6,8 @@ namespace Colo.Control;
 public sealed record VolumeObservation(
     VolumeRecord? Record, string? RecordFault, IReadOnlyList<ObservedReplica> Replicas, IReadOnlyDictionary<string, ObservedAgent> Agents)
 {
+    /// <inheritdoc cref="VolumeInput.Fronts"/>
+    public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
+
     public VolumeStatus? StatusOf(string node) => Agents.GetValueOrDefault(node)?.Volume;
 }

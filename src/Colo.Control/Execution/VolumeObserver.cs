@@ -7,7 +7,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 {
     /// <summary>A replica is only a few terms and revisions ahead of the record. A compromised agent must not exhaust them.</summary>
     private const long MaxTermsAhead = 10_000;
-    private const long MaxRevisionsAhead = 1_000_000;
+    internal const long MaxRevisionsAhead = 1_000_000;
 
     /// <summary>The limit if no record is known.</summary>
     private const long MaxWithoutRecord = 1L << 40;
@@ -87,7 +87,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         bool isInDoubt = IsInDoubt(current, observed.Where(a => !IsRecordConfirmed || NewestRecord!.Names(a.Node)))
             || current != NewestRecord;
         Stalls = Timers.Update(isInDoubt ? null : current, isLost: isInDoubt && fault is null, replicas);
-        return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
+        return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal))
+        {
+            Fronts = await LookAtFrontsAsync(token),
+        };
     }
 
     /// <summary>How long the node has been unreachable, or its pool has failed its probe. Also refreshes the other nodes.</summary>
@@ -96,6 +99,16 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         IReadOnlyList<ObservedAgent> now = await agents.LookAsync(uid, [.. seen.Agents.Keys.Union([node], StringComparer.Ordinal)], token);
         ObservedReplica called = ToReplica(now.Single(s => s.Node == node), pool);
         return called.PoolFailingFor ?? called.SilentFor;
+    }
+
+    /// <summary>Never polls. A poll could overtake the stream, and a node without a replica would not answer it.</summary>
+    private async Task<IReadOnlyList<ObservedFront>> LookAtFrontsAsync(CancellationToken token)
+    {
+        string[] nodes = [.. agents.NodesWithFrontOf(uid).Union(NewestRecord?.Consumers.Select(c => c.Node) ?? [], StringComparer.Ordinal)];
+        return nodes.Length == 0
+            ? []
+            : [.. (await agents.LookAsync(uid, nodes, token))
+                .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>

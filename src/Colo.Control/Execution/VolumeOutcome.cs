@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -9,6 +10,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     public IReadOnlyList<NodeFacts>? Candidates { get; init; }
+
+    /// <inheritdoc cref="VolumeInput.Pods"/>
+    public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
@@ -62,6 +66,9 @@ public sealed record VolumeOutcome(
 {
     /// <summary>Nodes that confirmed in this reconcile that they no longer hold a replica.</summary>
     public IReadOnlyList<string> Deleted { get; init; } = [];
+
+    /// <summary>The change of <see cref="VolumePlan.Consumers"/> was written. No other action ran.</summary>
+    public bool ChangedConsumers { get; init; }
 
     /// <summary>The deletion is complete. <see cref="VolumePlan.Deletion"/> lists the nodes that it skipped.</summary>
     public bool IsDeleted { get; init; }

@@ -20,6 +20,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private readonly DateTimeOffset observedSince = time.GetUtcNow();
     private (string Actions, TimeSpan Wait, long Since)? backoff;
     private string? lastFailure;
+    private bool consumersWentFirst;
     private long polledAt = time.GetTimestamp();
 
     public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
@@ -64,7 +65,16 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             return decision.WithoutActions();
         }
 
-        if (plan.Actions.Count == 0 || BacksOff(plan))
+        // A failover has priority over a change of the consumers. Other actions take turns with it, so that neither starves.
+        bool hasActions = plan.Actions.Count > 0 && !BacksOff(plan);
+        consumersWentFirst = plan.Consumers.Change is not null
+            && !(hasActions && (consumersWentFirst || plan.Phase == VolumePhase.FailingOver || plan.State == VolumeState.PrimaryLost));
+        if (consumersWentFirst)
+        {
+            return await ChangeConsumersAsync(request, decision, plan.Consumers.Change!, token);
+        }
+
+        if (!hasActions)
         {
             return decision.WithoutActions() with
             {
@@ -94,6 +104,8 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
+            Fronts = seen.Fronts,
+            Pods = request.Pods,
             Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,
@@ -131,6 +143,24 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private string Message(VolumePlan plan) =>
         lastFailure is null ? plan.Message : $"{plan.Message}; the last attempt failed: {lastFailure}";
+
+    private async Task<VolumeOutcome> ChangeConsumersAsync(
+        ReconcileRequest request, ReconcileDecision decision, VolumeAction.ReplaceRecord change, CancellationToken token)
+    {
+        ActionOutcome outcome = await new ActionExecutor(uid, request.Volume, options, agents, store).DoAsync(change, decision.Seen, token);
+        if (outcome.Written is { } written)
+        {
+            observer.Remember(written);
+        }
+
+        return decision.WithoutActions() with
+        {
+            Events = [decision.StateEvent, new(outcome.Done ? change.GetType().Name : "Failed", outcome.Message, !outcome.Done)],
+            Worked = outcome.Done,
+            ChangedConsumers = outcome.Done,
+            RequeueAfter = outcome.Done ? VolumePlanner.BusyRecheck : VolumePlanner.IdleRecheck,
+        };
+    }
 
     private async Task<VolumeOutcome> RunActionsAsync(
         ReconcileRequest request, ReconcileDecision decision, VolumePlan plan, CancellationToken token)

@@ -18,6 +18,7 @@ public static class VolumeStatusBuilder
             TargetPrimary = plan.TargetPrimary ?? record?.Primary ?? "",
             CurrentSecondary = record?.Secondary ?? "",
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
+            WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             Size = input.DiskSize,
             Replicas = [.. input.Nodes.Select(view => Replica(view, record, seen))],
             Endpoint = Endpoint(primary, secondary, guestSocket),

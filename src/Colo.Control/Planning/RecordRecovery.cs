@@ -62,7 +62,8 @@ internal static class RecordRecovery
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
-                input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason);
+                input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason,
+                isForced: true);
             RecoveryPoint point = Takeover.PointFor(chosen, RecoveryPoint.LatestWrite);
             VolumeAction serve = chosen.Role == Role.Secondary
                 ? new VolumeAction.Promote(chosen.Node, term + 1, point)
@@ -205,11 +206,20 @@ internal static class RecordRecovery
         input.Intent.Failover is { AcceptDataLoss: true } failover && failover.ForceUid == input.Uid
         && (input.Record is null || failover.OfTerm == input.Record.Term);
 
-    private static VolumePlan Write(VolumeInput input, VolumeRecord rebuilt, string reason)
+    /// <param name="isForced">Writes may be lost, so no consumer may continue.</param>
+    private static VolumePlan Write(VolumeInput input, VolumeRecord rebuilt, string reason, bool isForced = false)
     {
         // An edit may have raised the term, and a term never falls.
         long term = input.Record?.Term > rebuilt.Term ? input.Record.Term + 1 : rebuilt.Term;
-        VolumeRecord next = rebuilt with { Term = term, Revision = NewestRevision(input) + 1 };
+        ConsumerPlan recovered = isForced ? ConsumerPlan.None : ConsumerPlanner.Recover(input, NewestRevision(input), term);
+        if (recovered.PodsToCheck.Any(n => !input.Pods.ContainsKey(n)))
+        {
+            // A running consumer stops for good if it reads a record that does not name it.
+            return Wait(input, $"{reason}; the pods of its consumers are being checked") with { Consumers = recovered };
+        }
+
+        long newest = recovered.Consumers.Select(c => c.Token).Append(NewestRevision(input)).Max();
+        VolumeRecord next = rebuilt with { Term = term, Revision = newest + 1, Consumers = recovered.Consumers };
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)
             : new VolumeAction.CreateRecord(next);

@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -35,6 +36,12 @@ public sealed record VolumeInput(
     public TimeSpan? DeadNodeGrace { get; init; }
 
     public ByteQuantity? DiskSizeBefore { get; init; }
+
+    /// <summary>The record's consumers, and the nodes that report a front of the volume.</summary>
+    public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
+
+    /// <summary>Recent results by node. See <see cref="ConsumerPlan.PodsToCheck"/>.</summary>
+    public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 
     public Stalls Stalls { get; init; }
 

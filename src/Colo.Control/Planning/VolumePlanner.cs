@@ -10,11 +10,26 @@ public static class VolumePlanner
 
     public static VolumePlan Plan(VolumeInput input)
     {
-        if (input.Intent.Delete)
+        ConsumerPlan consumers = ConsumerPlanner.Plan(input);
+        if (input.Intent.Delete && consumers.Consumers.Count == 0)
         {
-            return Deletion.Plan(input);
+            return Deletion.Plan(input) with { Consumers = consumers };
         }
 
+        // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
+        VolumePlan plan = PlanReplicas(input);
+        string users = string.Join(" and ", consumers.Consumers.Select(c => c.Node));
+        return plan with
+        {
+            Consumers = plan.State == VolumeState.RecordLost
+                ? new() { PodsToCheck = [.. plan.Consumers.PodsToCheck.Union(consumers.PodsToCheck)] }
+                : consumers,
+            Message = input.Intent.Delete ? $"{plan.Message}; the deletion waits until no pod on {users} uses the volume" : plan.Message,
+        };
+    }
+
+    private static VolumePlan PlanReplicas(VolumeInput input)
+    {
         ObservedReplica[] ignored = ReportTrust.Ignored(input);
         if (ignored.Length == 0)
         {

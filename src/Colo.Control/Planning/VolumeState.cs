@@ -59,6 +59,8 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 
     public DeletionProgress? Deletion { get; init; }
 
+    public ConsumerPlan Consumers { get; init; } = ConsumerPlan.None;
+
     /// <summary>The value of <see cref="ReportTrust.Annotation"/> that the message offers to the user, or null.</summary>
     public string? Consent { get; init; }
 

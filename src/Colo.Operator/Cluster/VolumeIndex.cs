@@ -36,7 +36,7 @@ public sealed class VolumeIndex
         }
     }
 
-    /// <summary>The volumes with a replica, a role or a finalizer on this node, and those that are not placed yet.</summary>
+    /// <summary>The volumes with a replica, a role, a consumer or a finalizer on this node, and those that are not placed yet.</summary>
     public IReadOnlyList<ObjectKey> OfNode(string node)
     {
         lock (guard)
@@ -48,8 +48,7 @@ public sealed class VolumeIndex
     private void Add(Resource<ReplicatedVolume> volume)
     {
         byUid[volume.Uid] = volume.Key;
-        string[] nodes = Nodes(volume.Value);
-        foreach (string node in nodes)
+        foreach (string node in Nodes(volume.Value))
         {
             if (!byNode.TryGetValue(node, out HashSet<ObjectKey>? keys))
             {
@@ -59,7 +58,7 @@ public sealed class VolumeIndex
             keys.Add(volume.Key);
         }
 
-        if (nodes.Length < 2)
+        if (ReplicaNodes(volume.Value).Length < 2)
         {
             unplaced.Add(volume.Key);
         }
@@ -82,7 +81,10 @@ public sealed class VolumeIndex
         }
     }
 
-    private static string[] Nodes(ReplicatedVolume volume) =>
+    private static IEnumerable<string> Nodes(ReplicatedVolume volume) =>
+        ReplicaNodes(volume).Union(volume.Status?.Consumers?.Select(c => c.Node) ?? [], StringComparer.Ordinal);
+
+    private static string[] ReplicaNodes(ReplicatedVolume volume) =>
     [
         .. (volume.Metadata.Finalizers ?? []).Where(VolumeFinalizers.IsOfNode).Select(f => f[VolumeFinalizers.NodePrefix.Length..])
             .Concat([volume.Status?.CurrentPrimary ?? "", volume.Status?.CurrentSecondary ?? ""])

@@ -37,4 +37,16 @@ public static class EventReason
     public const string CopiesDiffered = "CopiesDiffered";
 
     public const string VerifyFailed = "VerifyFailed";
+
+    public const string ConsumerGranted = "ConsumerGranted";
+    public const string ConsumerReleased = "ConsumerReleased";
+
+    /// <summary>An unreachable node lost the volume to another node, or to a deletion.</summary>
+    public const string ConsumerRevoked = "ConsumerRevoked";
+
+    /// <summary>A node asks for the volume, but it is in use or no pod on that node has its claim.</summary>
+    public const string ConsumerWaits = "ConsumerWaits";
+
+    /// <summary>The volume is to be deleted, but is still in use.</summary>
+    public const string DeletionWaits = "DeletionWaits";
 }

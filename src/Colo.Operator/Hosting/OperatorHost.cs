@@ -3,6 +3,7 @@ using Colo.Control;
 using Colo.Hosting;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Consumers;
 using Colo.Operator.Events;
 using Colo.Operator.Metrics;
 using Colo.Operator.Options;
@@ -100,6 +101,7 @@ public static class OperatorHost
         services.AddSingleton<QuiescedCheckpoint>();
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
+        services.AddSingleton<PodChecker>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
     }

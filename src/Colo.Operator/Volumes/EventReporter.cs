@@ -43,9 +43,35 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             }
         }
 
+        ReportConsumers(session, outcome);
         ReportRollback(session, outcome);
         ReportFormerReplicas(session, outcome);
         ReportOutdatedAgents(session, outcome);
+    }
+
+    private void ReportConsumers(VolumeSession session, VolumeOutcome outcome)
+    {
+        if (session.Volume.IsBeingDeleted && outcome.Plan is { Deletion: null } held && session.Reported.Add("deletion waits"))
+        {
+            events.Send(session.Volume, new(EventReason.DeletionWaits, held.Message, IsWarning: true));
+        }
+
+        if (outcome is not { ChangedConsumers: true, Plan.Consumers: var change })
+        {
+            return;
+        }
+
+        foreach (Revocation revoked in change.Revoked)
+        {
+            events.Send(session.Volume, revoked.IsLost
+                ? new(EventReason.ConsumerRevoked, $"{revoked.Node} does not answer and may no longer use the volume", IsWarning: true)
+                : new(EventReason.ConsumerReleased, $"{revoked.Node} no longer uses the volume"));
+        }
+
+        if (change.Granted is { } granted)
+        {
+            events.Send(session.Volume, new(EventReason.ConsumerGranted, $"{granted.Node} may use the volume ({granted.Access})"));
+        }
     }
 
     private void ReportRollback(VolumeSession session, VolumeOutcome outcome)
@@ -65,7 +91,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
     private void ReportFailure(VolumeSession session, VolumeOutcome outcome, string message)
     {
         log.ActionFailed(session.Volume.Key.ToString(), message);
-        if (outcome.Plan is { IsInSync: true, Actions: [VolumeAction.Checkpoint, ..] })
+        if (outcome.Plan is { IsInSync: true, Actions: [VolumeAction.Checkpoint, ..], Consumers.Change: null })
         {
             events.Send(session.Volume, new(EventReason.CheckpointFailed, message, IsWarning: true));
         }

@@ -2,6 +2,7 @@ using System.Globalization;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Consumers;
 using Colo.Operator.Requests;
 
 namespace Colo.Operator.Volumes;
@@ -17,6 +18,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     public VolumeReconciler Reconciler => reconciler;
 
     public ReconcileRecordStore Record => record;
+
+    public PodChecks PodChecks { get; } = new();
 
     public ReplicatedVolumeStatus? Published { get; set; }
 

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Consumers;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
@@ -18,6 +19,7 @@ internal sealed class VolumeWorker(
     QuiescedCheckpoint quiesce,
     EventReporter reporter,
     UnreachableAgents unreachable,
+    PodChecker pods,
     WorkerLimit limit) : IReconciler
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
@@ -49,7 +51,7 @@ internal sealed class VolumeWorker(
         // 1. Observe.
         VolumeRecord? cached = VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status);
         VolumeRequests requests = requestHandler.Read(session, cached);
-        ReconcileRequest request = ToRequest(session.Volume, requests);
+        ReconcileRequest request = ToRequest(session.Volume, requests) with { Pods = pods.Results(session.PodChecks) };
         session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
 
@@ -60,6 +62,7 @@ internal sealed class VolumeWorker(
             return await PublishResultAsync(session, requests, decision.WithoutActions(), token);
         }
 
+        pods.Start(session.Volume, session.PodChecks, plan.Consumers.PodsToCheck);
         using WorkerLimit.Slot slot = limit.Open();
         if (slot.TryTake(plan, session.Volume.Key.Namespace) is { } busy)
         {
@@ -132,7 +135,7 @@ internal sealed class VolumeWorker(
     {
         reporter.Report(session, outcome);
         await finalizers.ReleaseAsync(session, outcome, token);
-        if (session.Volume.IsBeingDeleted)
+        if (session.Volume.IsBeingDeleted && outcome.Plan is null or { State: VolumeState.Deleting })
         {
             return outcome.RequeueAfter;
         }

@@ -17,9 +17,13 @@ public sealed class StatusViewTests
             Resync =
                 new ResyncStatus { Percent = 42, BytesRemaining = ByteQuantity.FromMebibytes(120), EstimatedFinish = Now.AddSeconds(65) },
             Errors = [new VolumeError { Node = "node-a", Number = 2, Name = "ForwardFailed", Message = "connection reset" }],
+            Consumers = [new("node-c", 7, ConsumerAccess.Exclusive)],
+            WaitingConsumers = [new() { Node = "node-d", Message = "the volume is in use" }],
         }));
 
         text.ShouldContain("42.0 %  120 MiB left, 1m5s to go");
+        text.ShouldContain("node-c:  Exclusive, token 7, over the network");
+        text.ShouldContain("node-d:  the volume is in use");
         text.ShouldContain("2 ForwardFailed: connection reset");
         text.ShouldContain("50.0 %  1.0 GiB of 2.0 GiB (Memory)");
         text.ShouldContain("nbd+unix:///e?socket=/run/d.sock");

@@ -109,6 +109,29 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     }
 
     [Fact]
+    public async Task An_agent_cannot_change_the_consumers()
+    {
+        (string space, string uid) = await NewVolumeAsync();
+        using Writer control = new(crd, space, uid, null);
+        using Writer a = new(crd, space, uid, "node-a");
+        (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.Syncing, recordId: "r1"), None)).Done
+            .ShouldBeTrue();
+        VolumeConsumer granted = new("node-c", 2, ConsumerAccess.Shared);
+        async Task RefusedAsync(params VolumeConsumer[] consumers) =>
+            (await Should.ThrowAsync<IOException>(() => a.ChangeAsync(r => r with { Consumers = consumers }))).Message
+                .ShouldContain("not consumers");
+
+        await RefusedAsync(granted);
+        await control.ChangeAsync(r => r with { Consumers = [granted] });
+        await RefusedAsync();
+        await RefusedAsync(granted with { Node = "node-a" });
+        await RefusedAsync(granted, new("node-a", 3, ConsumerAccess.Shared));
+
+        await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.InSync });
+        (await control.Store.ReadAsync(None)).ShouldNotBeNull().Consumers.ShouldBe([granted]);
+    }
+
+    [Fact]
     public async Task A_tenant_cannot_take_away_the_finalizers_that_keep_a_volume_until_its_copies_are_deleted()
     {
         (string space, _) = await NewVolumeAsync();

@@ -24,6 +24,10 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         return started;
     }
 
+    /// <summary>Starts an operator with CSI but without the provisioner, which would act on the claims of other tests.</summary>
+    protected OperatorProcess StartCsiOperator(params IReadOnlyList<string> more) =>
+        StartOperator(["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", .. more]);
+
     /// <summary>Creates volume v, waits until it is Protected, and returns its nodes.</summary>
     protected async Task<(string Primary, string Secondary)> ProtectedVolumeAsync(string spec = "size: 16Mi")
     {

@@ -121,6 +121,8 @@ internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : 
 
     public IReadOnlyCollection<string> NodesOf(string uid) => watcher.NodesOf(uid);
 
+    public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => watcher.NodesWithFrontOf(uid);
+
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         watcher.LookAsync(uid, nodes, token);
 

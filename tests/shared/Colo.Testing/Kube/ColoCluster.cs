@@ -29,6 +29,9 @@ public sealed class ColoCluster : IAsyncDisposable
     /// <summary>Appends the namespace, because tests share the API server and node names are global.</summary>
     public string Node(string letter) => $"{letter}-{Namespace}";
 
+    /// <summary>A path in the cluster's temporary directory.</summary>
+    public string File(string name) => directory.File(name);
+
     public AgentUnderTest this[string letter] => agents[Node(letter)];
 
     public static async Task<ColoCluster> StartAsync(KubeApiServer server, string @namespace, params IReadOnlyList<string> letters)

@@ -55,6 +55,9 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public HashSet<string> Holders { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Fronts that are added to the reports of these nodes. Each of them has a pod.</summary>
+    public Dictionary<string, FrontStatus> Fronts { get; } = new(StringComparer.Ordinal);
+
     public List<ReconcileEvent> Events { get; } = [];
 
     public List<SettledRequest> Settled { get; } = [];
@@ -95,7 +98,12 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public async Task<VolumeOutcome> ReconcileAsync()
     {
-        ReconcileRequest request = new(Volume, Intent) { Candidates = [.. Watcher.Nodes.Select(Facts)], Holders = [.. Holders] };
+        ReconcileRequest request = new(Volume, Intent)
+        {
+            Candidates = [.. Watcher.Nodes.Select(Facts)],
+            Holders = [.. Holders],
+            Pods = Fronts.ToDictionary(f => f.Key, _ => PodCheck.Found),
+        };
         VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
         Holders.UnionWith(decision.Nodes);
@@ -163,7 +171,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
         new() { Arbiter = ArbiterLocation.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
 
     private VolumeReconciler NewReconciler() =>
-        new(Uid, Watcher, new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
+        new(Uid, new WithFronts(Watcher, Fronts), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 
     private NodeFacts Facts(string node)
     {
@@ -177,6 +185,25 @@ internal sealed class VolumeFixture : IAsyncDisposable
                 p => p.Name, p => new PoolFacts(p.FreeBytes, p.Healthy), StringComparer.Ordinal),
         };
     }
+}
+
+internal sealed class WithFronts(AgentWatcher inner, Dictionary<string, FrontStatus> fronts) : IAgents
+{
+    public bool AnnouncesChanges => inner.AnnouncesChanges;
+
+    public bool NodesAreClaims => inner.NodesAreClaims;
+
+    public IReadOnlyCollection<string> NodesOf(string uid) => inner.NodesOf(uid);
+
+    public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => fronts.Keys;
+
+    public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        [.. (await inner.LookAsync(uid, nodes, token)).Select(a => a.Answers ? a with { Front = fronts.GetValueOrDefault(a.Node) } : a)];
+
+    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        inner.AskAsync(uid, nodes, token);
+
+    public Contracts.Agent.AgentClient Client(string node) => inner.Client(node);
 }
 
 internal sealed class WatchedRecord(IVolumeRecordStore inner, Func<Func<VolumeRecord, Task>?> changed) : IVolumeRecordStore

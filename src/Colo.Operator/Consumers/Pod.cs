@@ -1,0 +1,38 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Consumers;
+
+/// <summary>The part of a pod that the operator reads. It has no quantities, whose parsing a tenant could make arbitrarily slow.</summary>
+internal sealed record Pod(PodSpec Spec);
+
+internal sealed record PodSpec
+{
+    /// <summary>Each has a name, and one member that is named after its source.</summary>
+    public IReadOnlyList<JsonObject> Volumes { get; init; } = [];
+}
+
+internal static class Pods
+{
+    /// <summary>Kubernetes' limit for the name of a claim.</summary>
+    public const int MaxClaimNameLength = 253;
+
+    /// <summary>A node runs at most 110 pods by default.</summary>
+    private const int PageSize = 128;
+
+    public static ResourceType<Pod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web) { Kind = "Pod" };
+
+    /// <summary>The pods of a node that have not finished. The API server answers this from an index.</summary>
+    /// <param name="inNamespace">Null: all namespaces.</param>
+    public static IAsyncEnumerable<Resource<Pod>> OnNodeAsync(
+        this ResourceClient<Pod> pods, string node, string? inNamespace, CancellationToken token) =>
+        pods.EnumerateAsync(
+            new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed" },
+            PageSize, token);
+
+    /// <summary>Kubernetes names the claim of an ephemeral volume after the pod and the volume.</summary>
+    public static IEnumerable<string> Claims(this Resource<Pod> pod) => pod.Value.Spec.Volumes
+        .Select(v => v.ContainsKey("ephemeral") ? $"{pod.Key.Name}-{v["name"]}" : (string?)v["persistentVolumeClaim"]?["claimName"])
+        .OfType<string>();
+}
