@@ -24,6 +24,12 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.</summary>
     public string? ObservedPrimaryNode { get; init; }
 
+    /// <summary>
+    /// The record's revision when a user last chose the primary of a volume in use. The primary follows only a consumer with a higher
+    /// token.
+    /// </summary>
+    public long? PrimaryChosenAtRevision { get; init; }
+
     /// <summary>The node of the secondary.</summary>
     public string CurrentSecondary { get; init; } = "";
 

@@ -19,6 +19,11 @@ internal static class Requeue
     public static TimeSpan After(VolumePlan plan, VolumeInput input, IAgents agents, TimeSpan? backoff)
     {
         TimeSpan delay = ForReplicas(plan, input, agents, backoff);
+        if (input.Record is { } record && FollowConsumer.DueIn(input, record) is { } due && due > TimeSpan.Zero && due < delay)
+        {
+            delay = due;
+        }
+
         return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
     }
 

@@ -7,14 +7,22 @@ namespace Colo.Control;
 /// <param name="PrimaryHeld">The primary holds I/O or is not promoted yet, while the record is readable, unchanged and InSync.</param>
 /// <param name="SecondaryUnfilled">The primary serves, and every resync of the secondary fails early.</param>
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
-public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable);
+public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
+{
+    /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
+    public TimeSpan ConsumerOnSecondary { get; init; }
+
+    /// <summary>Time since the last attempt to move the primary to this consumer began. Null: there was none.</summary>
+    public TimeSpan? SinceFollowAttempt { get; init; }
+}
 
 internal sealed class StallTimers(TimeProvider time)
 {
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable;
+    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, consumerAway;
+    private (long Token, long Since)? followAttempt;
     private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -32,12 +40,30 @@ internal sealed class StallTimers(TimeProvider time)
             held.Subject = record;
         }
 
+        VolumeConsumer? only = record?.Consumers is [var consumer] ? consumer : null;
+        bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
         return new(
             Measure(ref lost, isLost, subject: this),
             Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary }, record),
             Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
-            Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node));
+            Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
+        {
+            ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
+            SinceFollowAttempt = SinceFollowAttempt(only),
+        };
     }
+
+    /// <summary>The steps and retries of one switchover count as one attempt.</summary>
+    public void NoteFollowAttempt(VolumeConsumer consumer)
+    {
+        if (!(SinceFollowAttempt(consumer) < FollowConsumer.RetryInterval))
+        {
+            followAttempt = (consumer.Token, time.GetTimestamp());
+        }
+    }
+
+    private TimeSpan? SinceFollowAttempt(VolumeConsumer? consumer) =>
+        followAttempt is { } last && last.Token == consumer?.Token ? time.GetElapsedTime(last.Since) : null;
 
     private TimeSpan Measure(ref (object? Subject, long Since) timer, bool holds, object? subject)
     {

@@ -101,6 +101,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Candidates = request.Candidates,
             Holders = request.Holders,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
+            PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
@@ -170,6 +171,11 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];
         string? failure = null;
+        if (plan.FollowsConsumer)
+        {
+            observer.Timers.NoteFollowAttempt(decision.Input.Record!.Consumers[0]);
+        }
+
         foreach (VolumeAction action in plan.Actions)
         {
             bool isIndependent = action is VolumeAction.FindReplica || (plan.Deletion is not null && action is VolumeAction.DeleteReplica);

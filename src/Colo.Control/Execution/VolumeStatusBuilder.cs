@@ -32,6 +32,7 @@ public static class VolumeStatusBuilder
                 .SelectMany(s => Errors(s.Node, s.Volume!))],
             Conditions = VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
+            PrimaryChosenAtRevision = record is null ? input.PrimaryChosenAtRevision : FollowConsumer.ChosenAtRevision(input, record),
         };
     }
 

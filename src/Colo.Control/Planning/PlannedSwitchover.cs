@@ -1,10 +1,14 @@
 using Colo.Contracts;
 namespace Colo.Control;
 
-/// <summary>A pending switchover: requested by a user, or caused by a cordon, an exclusion, a full pool or a change of the spec.</summary>
+/// <summary>
+/// A pending switchover: requested by a user, or caused by a cordon, an exclusion, a full pool, a change of the spec or a consumer.
+/// </summary>
 /// <param name="IsRequested">A user waits for the result. Otherwise the switchover runs whenever it becomes possible.</param>
 internal sealed record PlannedSwitchover(string Target, bool IsRequested, string Reason)
 {
+    public bool FollowsConsumer { get; private init; }
+
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)
     {
         if (input.Intent.SwitchOverTo is { } asked)
@@ -30,8 +34,13 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
 
         // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.
         string wanted = input.Spec.Placement.PrimaryNode;
-        return input.PrimaryNodeBefore is { } before && before != wanted && wanted == record.Secondary
-            ? new(wanted, false, $"placement.primaryNode is {wanted} now")
+        if (input.PrimaryNodeBefore is { } before && before != wanted && wanted == record.Secondary)
+        {
+            return new(wanted, false, $"placement.primaryNode is {wanted} now");
+        }
+
+        return FollowConsumer.DueIn(input, record) == TimeSpan.Zero
+            ? new(record.Secondary, false, $"the volume is used on {record.Secondary}") { FollowsConsumer = true }
             : null;
     }
 

@@ -32,6 +32,9 @@ public sealed record VolumeInput(
     /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
+    /// <summary>The value in the last status. See <see cref="ReplicatedVolumeStatus.PrimaryChosenAtRevision"/>.</summary>
+    public long? PrimaryChosenAtRevision { get; init; }
+
     /// <summary>Time after which a deletion skips an unreachable node. Null: never.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 

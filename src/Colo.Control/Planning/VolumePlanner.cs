@@ -120,6 +120,7 @@ public static class VolumePlanner
             Failover = diagnosis.Failover,
             Rebuild = diagnosis.Rebuild,
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
+            FollowsConsumer = state == VolumeState.SwitchingOver && diagnosis.PlannedSwitchover!.FollowsConsumer,
             Unapplied = diagnosis.Unapplied,
         };
     }

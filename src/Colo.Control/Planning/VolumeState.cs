@@ -66,6 +66,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 
     public string? TargetPrimary { get; init; }
 
+    /// <summary>The actions are a switchover to the node of the volume's consumer.</summary>
+    public bool FollowsConsumer { get; init; }
+
     public UnappliedSpec? Unapplied { get; init; }
 }
 

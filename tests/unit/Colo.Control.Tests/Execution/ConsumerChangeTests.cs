@@ -26,4 +26,30 @@ public sealed class ConsumerChangeTests
         written.Select(r => (r.Primary, r.Consumers.Count)).ShouldBe([(secondary, 0), (secondary, 1)]);
         written[1].Consumers[0].Token.ShouldBe(written[1].Revision);
     }
+
+    [Fact]
+    public async Task The_primary_follows_its_consumer_with_the_data_and_then_obeys_a_user()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected");
+        (string primary, string secondary) = (volume.Record.Primary, volume.Record.Secondary);
+        await Guest.WriteAsync(volume.GuestUri(), 7);
+        volume.Fronts[secondary] = new() { Access = ConsumerAccess.Exclusive };
+
+        await volume.UntilAsync(r => r.Status.CurrentPrimary == secondary && r.Status.Phase == VolumePhase.Protected, "it follows");
+        VolumeConsumer consumer = volume.Record.Consumers.ShouldHaveSingleItem();
+        volume.Intent = new() { SwitchOverTo = primary };
+        await volume.UntilAsync(_ => volume.Intent.SwitchOverTo is null, "the request is answered");
+        volume.RestartReconciler();
+
+        VolumeOutcome chosen = await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected again");
+        chosen.Status.CurrentPrimary.ShouldBe(primary);
+        chosen.Status.PrimaryChosenAtRevision.ShouldNotBeNull().ShouldBeGreaterThanOrEqualTo(consumer.Token);
+        volume.Fronts.Clear();
+        await volume.UntilAsync(r => r.ChangedConsumers, "released");
+        await Eventually.TrueAsync(
+            async () => (await Tool.RunAsync("qemu-io", "-r", "-f", "raw", "-c", "read 0 4k", volume.GuestUri())).ExitCode == 0,
+            "the primary admits a guest again");
+        await Guest.ExpectAsync(volume.GuestUri(), 7);
+    }
 }
