@@ -22,6 +22,10 @@ rules:
   - apiGroups: [cdi.kubevirt.io]
     resources: [storageprofiles]
     verbs: [get, patch]
+  # A node gets a volume only if one of its pods uses the claim.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

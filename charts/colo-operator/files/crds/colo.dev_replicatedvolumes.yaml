@@ -341,6 +341,10 @@ spec:
               observedPrimaryNode:
                 description: The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.
                 type: string
+              primaryChosenAtRevision:
+                description: The record's revision when a user last chose the primary of a volume in use. The primary follows only a consumer with a higher token.
+                type: integer
+                format: int64
               currentSecondary:
                 description: The node of the secondary.
                 type: string
@@ -436,6 +440,20 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - node
+              waitingConsumers:
+                description: Nodes that ask to use the volume and may not use it now. At most 8 are listed.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - node
+                  properties:
+                    node:
+                      description: Name of the node.
+                      type: string
+                    message:
+                      description: The reason why the node may not use the volume.
+                      type: string
               endpoint:
                 description: The NBD endpoint for the guest.
                 type: object
