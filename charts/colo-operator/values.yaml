@@ -91,6 +91,9 @@ agent:
 # The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
 csi:
   enabled: true
+  # true: the operator deletes the pods of a dead node that use our claims, so that they start elsewhere within seconds.
+  # It then may delete any pod, and taint nodes.
+  freePodsOfLostNodes: false
   # builtin: the operator provisions volumes. sidecars: the stock external-provisioner does, in the operator's pod.
   controllers: builtin            # builtin | sidecars
   provisionerSidecar:             # only for sidecars

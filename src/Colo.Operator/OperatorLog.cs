@@ -18,6 +18,18 @@ internal static partial class OperatorLog
     [LoggerMessage(2006, LogLevel.Warning, "cannot process certificate requests of agents, retrying: {Reason}")]
     public static partial void CertificateRequestsNotAnswered(this ILogger log, string reason);
 
+    [LoggerMessage(2100, LogLevel.Warning, "node {Node} is lost: its agent and its kubelet are silent. Added the taint {Taint}")]
+    public static partial void NodeTainted(this ILogger log, string node, string taint);
+
+    [LoggerMessage(2101, LogLevel.Warning, "deleted the pod {Pod} of the lost node {Node}")]
+    public static partial void PodFreed(this ILogger log, string pod, string node);
+
+    [LoggerMessage(2102, LogLevel.Information, "node {Node} is back. Removed the taint {Taint}")]
+    public static partial void NodeUntainted(this ILogger log, string node, string taint);
+
+    [LoggerMessage(2103, LogLevel.Warning, "cannot update the pods or the taint of node {Node}, retrying: {Reason}")]
+    public static partial void LostNodeStepFailed(this ILogger log, string node, string reason);
+
     [LoggerMessage(2200, LogLevel.Information, "volume {Volume}: {State}, {Phase}: {Message}")]
     public static partial void State(this ILogger log, string volume, string state, string phase, string message);
 

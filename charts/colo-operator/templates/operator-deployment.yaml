@@ -62,6 +62,9 @@ spec:
             {{- end }}
             {{- if .Values.csi.enabled }}
             - --csi=true
+            {{- if .Values.csi.freePodsOfLostNodes }}
+            - --free-pods-of-lost-nodes=true
+            {{- end }}
             {{- end }}
             {{- if include "colo-operator.hasSidecars" . }}
             - --csi-socket=/csi/csi.sock

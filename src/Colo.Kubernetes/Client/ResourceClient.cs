@@ -87,9 +87,14 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/json-patch+json"), token);
 
-    public async Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token)
+    public Task<bool> DeleteAsync(ObjectKey key, string? uid, CancellationToken token) => DeleteAsync(key, uid, null, token);
+
+    /// <summary>Deletes without a grace period. A pod is then removed without the consent of its kubelet.</summary>
+    public Task<bool> DeleteAtOnceAsync(ObjectKey key, string uid, CancellationToken token) => DeleteAsync(key, uid, 0, token);
+
+    private async Task<bool> DeleteAsync(ObjectKey key, string? uid, int? graceSeconds, CancellationToken token)
     {
-        JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions" };
+        JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions", ["gracePeriodSeconds"] = graceSeconds };
         options["preconditions"] = new JsonObject { ["uid"] = uid };
         using HttpContent content = Json(options, "application/json");
         try

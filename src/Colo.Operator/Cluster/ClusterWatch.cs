@@ -24,6 +24,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
+    private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
     private readonly TaskCompletionSource heard = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -34,6 +35,7 @@ public sealed class ClusterWatch : IDisposable
         this.watcher = watcher;
         this.queue = queue;
         this.time = time;
+        renewals = new(time);
         IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
         volumes = [.. namespaces.Select(ns =>
             new Informer<ReplicatedVolume>(
@@ -71,6 +73,9 @@ public sealed class ClusterWatch : IDisposable
     public Resource<ReplicatedVolume>? Volume(ObjectKey key) => volumes.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
+
+    /// <summary>Time for which agents have renewed their Leases without a gap. The API server has accepted writes for that long.</summary>
+    public TimeSpan RenewalsArriveFor => renewals.Duration;
 
     /// <summary>The names of all nodes that ever had a Lease here, for finalizers that carry a shortened name.</summary>
     public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node)
@@ -122,6 +127,7 @@ public sealed class ClusterWatch : IDisposable
         if (before is not null && before.Renewal != now.Renewal)
         {
             watcher.HeardFrom(now.Node);
+            renewals.Add();
         }
 
         if (before?.IsStopping != now.IsStopping)

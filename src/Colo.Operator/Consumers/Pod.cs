@@ -11,7 +11,11 @@ internal sealed record PodSpec
 {
     /// <summary>Each has a name, and one member that is named after its source.</summary>
     public IReadOnlyList<JsonObject> Volumes { get; init; } = [];
+
+    public IReadOnlyList<PodToleration> Tolerations { get; init; } = [];
 }
+
+internal sealed record PodToleration(string? Key, string? Effect);
 
 internal static class Pods
 {

@@ -49,4 +49,8 @@ public static class EventReason
 
     /// <summary>The volume is to be deleted, but is still in use.</summary>
     public const string DeletionWaits = "DeletionWaits";
+
+    /// <summary>These two are Events of a pod.</summary>
+    public const string DeletedFromLostNode = "DeletedFromLostNode";
+    public const string KeptOnLostNode = "KeptOnLostNode";
 }

@@ -1,6 +1,7 @@
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Events;
+using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
 using Colo.Operator.Provisioning;
 using Colo.Operator.Tls;
@@ -21,6 +22,7 @@ internal sealed class LeadingService(
     IHostApplicationLifetime lifetime,
     TimeProvider time,
     ILogger<LeadingService> log,
+    LostNodeController? lostNodes = null,
     AgentCertificateSigner? certificates = null,
     StorageControllers? storage = null) : BackgroundService
 {
@@ -29,7 +31,7 @@ internal sealed class LeadingService(
         cluster.Unreadable += o => events.Unreadable(o);
         try
         {
-            await Together.RunAsync(stoppingToken, cluster.RunAsync, recorder.RunAsync, token => election.RunAsync(LeadAsync, token));
+            await Together.RunAsync(stoppingToken, WatchAsync, recorder.RunAsync, token => election.RunAsync(LeadAsync, token));
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {
@@ -46,9 +48,15 @@ internal sealed class LeadingService(
         }
     }
 
+    private Task WatchAsync(CancellationToken token) =>
+        lostNodes is null ? cluster.RunAsync(token) : Together.RunAsync(token, cluster.RunAsync, lostNodes.WatchAsync);
+
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
     private Task LeadAsync(CancellationToken token) =>
-        certificates is null ? DriveAsync(token) : Together.RunAsync(token, certificates.RunAsync, DriveAsync);
+        Together.RunAsync(token, [DriveAsync, .. Loop(certificates, c => c.RunAsync), .. Loop(lostNodes, l => l.RunAsync)]);
+
+    private static Func<CancellationToken, Task>[] Loop<T>(T? optional, Func<T, Func<CancellationToken, Task>> run)
+        where T : class => optional is null ? [] : [run(optional)];
 
     private async Task DriveAsync(CancellationToken token)
     {

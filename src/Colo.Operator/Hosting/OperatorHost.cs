@@ -5,6 +5,7 @@ using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Consumers;
 using Colo.Operator.Events;
+using Colo.Operator.LostNodes;
 using Colo.Operator.Metrics;
 using Colo.Operator.Options;
 using Colo.Operator.Provisioning;
@@ -42,6 +43,7 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
+        builder.Services.AddLostNodes(options);
         builder.Services.AddLeadership();
         builder.Services.AddProvisioning(options);
         replace?.Invoke(builder.Services);
@@ -121,6 +123,16 @@ public static class OperatorHost
         {
             services.AddSingleton<ControllerService>();
             services.AddHostedService<CsiSocket>();
+        }
+    }
+
+    private static void AddLostNodes(this IServiceCollection services, OperatorOptions options)
+    {
+        if (options.FreePodsOfLostNodes)
+        {
+            services.AddSingleton<KubeletLeases>();
+            services.AddSingleton<StrandedPods>();
+            services.AddSingleton<LostNodeController>();
         }
     }
 

@@ -48,6 +48,9 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("FILE", "serve the CSI Controller service on this unix socket, and leave provisioning to the stock sidecar")]
     public string CsiSocket { get; init; } = "";
 
+    [Option("true|false", "delete the pods of a lost node that use volumes of the CSI driver, so that they start elsewhere")]
+    public bool FreePodsOfLostNodes { get; init; }
+
     [OptionGroup("tls-")]
     public TlsOptions Tls { get; init; } = new();
 
@@ -92,6 +95,11 @@ public sealed class OperatorOptions : IProgramOptions
         if (CsiSocket.Length > 0 && !(Csi && Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(CsiSocket)))))
         {
             yield return $"--csi-socket: needs --csi and a path in an existing directory, not '{CsiSocket}'";
+        }
+
+        if (FreePodsOfLostNodes && !Csi)
+        {
+            yield return "--free-pods-of-lost-nodes: needs --csi";
         }
 
         if (!VolumeRules.IsName(AgentServiceAccount))

@@ -159,18 +159,22 @@ public sealed class ColoCluster : IAsyncDisposable
     private async Task InstallAsync()
     {
         await Server.InstallCrdAsync();
+        await InstallAsync(["serviceaccounts.yaml", "rbac-operator.yaml", "rbac-agent.yaml", "rbac-csi.yaml", "csi-policy.yaml"]);
+        OperatorKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-operator");
+        agentKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-agent");
+    }
+
+    /// <summary>Applies some templates of the chart.</summary>
+    public async Task InstallAsync(IReadOnlyList<string> templates, params IReadOnlyList<string> helmArguments)
+    {
         ToolResult chart = await Tool.RunAsync(
             await KubePrograms.PathOfAsync("helm"),
             [
                 "template", Namespace, Path.Combine(Built.Repository, "charts", "colo-operator"), "--namespace", Namespace,
                 "--set", "crds.install=false",
                 "--set", "serviceAccounts.operator.name=colo-operator", "--set", "serviceAccounts.agent.name=colo-agent",
-                "--show-only", "templates/serviceaccounts.yaml", "--show-only", "templates/rbac-operator.yaml",
-                "--show-only", "templates/rbac-agent.yaml", "--show-only", "templates/rbac-csi.yaml",
-                "--show-only", "templates/csi-policy.yaml",
+                .. templates.Select(template => $"--show-only=templates/{template}"), .. helmArguments,
             ]);
         await Admin.ApplyAsync(chart.EnsureSuccess());
-        OperatorKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-operator");
-        agentKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-agent");
     }
 }

@@ -1,0 +1,103 @@
+{{- if and .Values.csi.enabled .Values.csi.freePodsOfLostNodes }}
+{{- $name := printf "%s-lost-nodes" (include "colo-operator.fullname" .) }}
+{{- if .Values.rbac.create }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [delete]
+  # The policy below limits this right to one taint.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [patch]
+  # A pod stays if another driver has attached one of its volumes.
+  - apiGroups: [storage.k8s.io]
+    resources: [csidrivers]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+---
+# A kubelet's Lease shows that its node is alive while the agent restarts.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  namespace: kube-node-lease
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  namespace: kube-node-lease
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+{{- end }}
+{{- if .Values.admissionPolicy.enabled }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [nodes]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    - expression: >-
+        object.spec.?taints.orValue([]).filter(t, t.key != 'colo.dev/node-lost' || t.effect != 'NoSchedule')
+        == oldObject.spec.?taints.orValue([]).filter(t, t.key != 'colo.dev/node-lost' || t.effect != 'NoSchedule')
+        {{- range list "labels" "annotations" "finalizers" "ownerReferences" }}
+        && object.metadata.?{{ . }} == oldObject.metadata.?{{ . }}
+        {{- end }}
+        {{- range list "unschedulable" "podCIDR" "podCIDRs" "providerID" "configSource" }}
+        && object.spec.?{{ . }} == oldObject.spec.?{{ . }}
+        {{- end }}
+      reason: Forbidden
+      message: the operator may only add or remove the taint colo.dev/node-lost:NoSchedule
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}
+{{- end }}

@@ -1,0 +1,141 @@
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Consumers;
+using Colo.Operator.Events;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.LostNodes;
+
+/// <summary>
+/// Taints a lost node and deletes its pods that use our volumes, so that their controllers start them on other nodes. Removes the taint
+/// when the node is back.
+/// </summary>
+internal sealed class LostNodeController(
+    IKubernetes api, ClusterWatch cluster, KubeletLeases kubelets, StrandedPods stranded, EventRecorder events, TimeProvider time,
+    ILogger<LostNodeController> log)
+{
+    /// <summary>A pass makes no API call unless a node is lost or back.</summary>
+    private static readonly TimeSpan PassInterval = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The pods of a lost node are listed again, because a volume may fail over late. The pause doubles up to this.</summary>
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(15);
+
+    /// <summary>Limits the load on the API server when a whole zone is lost.</summary>
+    private const int MaxConcurrentNodes = 4;
+
+    private readonly ResourceClient<V1Node> nodes = new(api, ResourceTypes.Nodes, time);
+    private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
+    private Dictionary<string, Loss> losses = new(StringComparer.Ordinal);
+
+    /// <summary>Runs on standbys too, so that a new leader already knows how long each kubelet has been silent.</summary>
+    public Task WatchAsync(CancellationToken token) => kubelets.RunAsync(token);
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        await cluster.Heard.WaitAsync(token);
+        using PeriodicTimer timer = new(PassInterval, time);
+        while (await timer.WaitForNextTickAsync(token))
+        {
+            await PassAsync(token);
+        }
+    }
+
+    private async Task PassAsync(CancellationToken token)
+    {
+        foreach (Resource<V1Node> node in cluster.Nodes.Where(n => LostNodeTaint.IsOn(n.Value) && NodeLoss.IsBack(Observe(n.Key.Name))))
+        {
+            await TryAsync(node.Key.Name, () => UntaintAsync(node, token));
+        }
+
+        NodeHeartbeats[] observed =
+            [.. cluster.Nodes.Select(n => n.Key.Name).Intersect(cluster.Agents.Nodes, StringComparer.Ordinal).Select(Observe)];
+        NodeHeartbeats[] lost = [.. NodeLoss.Lost(observed, cluster.RenewalsArriveFor)];
+        losses = lost.ToDictionary(n => n.Node, n => losses.GetValueOrDefault(n.Node) ?? new Loss(), StringComparer.Ordinal);
+        await Parallel.ForEachAsync(
+            lost.Where(n => losses[n.Node].TryBegin(time)),
+            new ParallelOptions { MaxDegreeOfParallelism = MaxConcurrentNodes, CancellationToken = token },
+            async (node, each) => await TryAsync(node.Node, () => FreeAsync(node, each)));
+    }
+
+    private NodeHeartbeats Observe(string node) => new(node, cluster.Agents.Describe(node).SilentFor, kubelets.Of(node));
+
+    private async Task FreeAsync(NodeHeartbeats lost, CancellationToken token)
+    {
+        IReadOnlyList<StrandedPod> found = await stranded.OnAsync(lost.Node, token);
+        if (found.Count == 0 || !await kubelets.IsUnchangedAsync(lost.Node, lost.Kubelet!, token) || NodeLoss.IsBack(Observe(lost.Node)))
+        {
+            return;
+        }
+
+        foreach (StrandedPod kept in found.Where(p => p.Obstacle is not null && losses[lost.Node].Reported.Add(p.Pod.Uid)))
+        {
+            Report(kept.Pod, EventReason.KeptOnLostNode, $"{lost.Node} is lost, but the pod is not deleted: {kept.Obstacle}");
+        }
+
+        Resource<Pod>[] movable = [.. found.Where(p => p.Obstacle is null).Select(p => p.Pod)];
+        if (movable.Length > 0 && await nodes.GetAsync(new("", lost.Node), token) is var node && !LostNodeTaint.IsOn(node.Value))
+        {
+            await LostNodeTaint.AddAsync(nodes, node, token);
+            log.NodeTainted(lost.Node, LostNodeTaint.Key);
+        }
+
+        foreach (Resource<Pod> pod in movable)
+        {
+            // A webhook may protect one pod. That must not keep the others.
+            await TryAsync(lost.Node, () => DeleteAsync(pod, lost.Node, token));
+        }
+    }
+
+    private async Task DeleteAsync(Resource<Pod> pod, string node, CancellationToken token)
+    {
+        if (await pods.DeleteAtOnceAsync(pod.Key, pod.Uid, token))
+        {
+            log.PodFreed(pod.Key.ToString(), node);
+            Report(pod, EventReason.DeletedFromLostNode, $"{node} is lost. The pod is deleted, so that it starts on another node");
+        }
+    }
+
+    private async Task UntaintAsync(Resource<V1Node> node, CancellationToken token)
+    {
+        await LostNodeTaint.RemoveAsync(nodes, node, token);
+        log.NodeUntainted(node.Key.Name, LostNodeTaint.Key);
+    }
+
+    private void Report(Resource<Pod> pod, string reason, string message) =>
+        events.Record(Pods.Type.ReferenceTo(pod), EventType.Warning, reason, message);
+
+    /// <summary>A later pass repeats what failed.</summary>
+    private async Task TryAsync(string node, Func<Task> step)
+    {
+        try
+        {
+            await step();
+        }
+        catch (ApiException e)
+        {
+            log.LostNodeStepFailed(node, e.Message);
+        }
+    }
+
+    private sealed class Loss
+    {
+        private TimeSpan pause;
+        private long listedAt;
+
+        /// <summary>The UIDs of pods that already have an Event about why they stay.</summary>
+        public HashSet<string> Reported { get; } = new(StringComparer.Ordinal);
+
+        public bool TryBegin(TimeProvider time)
+        {
+            if (pause > TimeSpan.Zero && time.GetElapsedTime(listedAt) < pause)
+            {
+                return false;
+            }
+
+            listedAt = time.GetTimestamp();
+            pause = TimeSpan.FromTicks(Math.Clamp(pause.Ticks * 2, PassInterval.Ticks, LongestPause.Ticks));
+            return true;
+        }
+    }
+}

@@ -1,0 +1,44 @@
+namespace Colo.Operator.LostNodes;
+
+/// <summary>The last renewal of a kubelet's Lease, by this process's clock.</summary>
+/// <param name="Version">The Lease's resource version.</param>
+/// <param name="WasRenewed">False: this process has not seen a renewal, so the silence counts from when it first read the Lease.</param>
+internal sealed record KubeletHeartbeat(string Version, TimeSpan LeaseDuration, TimeSpan SilentFor, bool WasRenewed);
+
+/// <param name="AgentSilentFor">Time without a report or a renewal of the agent's Lease. Zero: reachable.</param>
+/// <param name="Kubelet">Null: the node has no Lease.</param>
+internal sealed record NodeHeartbeats(string Node, TimeSpan AgentSilentFor, KubeletHeartbeat? Kubelet);
+
+/// <summary>
+/// Decides which nodes are lost. A wrong decision restarts pods but loses no data, because the record admits only one writer.
+/// </summary>
+internal static class NodeLoss
+{
+    /// <summary>The duration of an agent's Lease.</summary>
+    private static readonly TimeSpan AgentTimeout = TimeSpan.FromSeconds(3);
+
+    /// <summary>A kubelet renews its Lease four times within its duration.</summary>
+    private const int RenewalsPerLease = 4;
+
+    /// <summary>Time for a late renewal.</summary>
+    private static readonly TimeSpan KubeletMargin = TimeSpan.FromSeconds(3);
+
+    /// <summary>A node is lost if its agent is silent and its kubelet has missed a renewal that it could have made.</summary>
+    /// <param name="nodes">All nodes with an agent.</param>
+    /// <param name="apiWorksFor">Time for which the renewals of agents have arrived without a gap.</param>
+    public static IEnumerable<NodeHeartbeats> Lost(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
+    {
+        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout)];
+
+        // If most nodes are silent, the control plane is probably the part that is cut off.
+        return silent.Length * 2 > nodes.Count
+            ? []
+            : silent.Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));
+    }
+
+    /// <summary>Needs a heartbeat. A node that is merely not lost may be one that a new operator has not watched for long enough.</summary>
+    public static bool IsBack(NodeHeartbeats node) =>
+        node.AgentSilentFor == TimeSpan.Zero || (node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(kubelet));
+
+    private static TimeSpan Timeout(KubeletHeartbeat kubelet) => (kubelet.LeaseDuration / RenewalsPerLease) + KubeletMargin;
+}

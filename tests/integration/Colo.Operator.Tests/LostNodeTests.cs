@@ -1,0 +1,124 @@
+using System.Net;
+using System.Text.Json.Nodes;
+using Colo.Operator.Tests.Kit;
+using Colo.Testing;
+using Colo.Testing.Kube;
+
+namespace Colo.Operator.Tests;
+
+public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
+{
+    private const string Leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+    private const string MergePatch = "application/merge-patch+json";
+    private const string Taint = "colo.dev/node-lost";
+
+    protected override IReadOnlyList<string> Letters => [];
+
+    public override async ValueTask InitializeAsync()
+    {
+        await base.InitializeAsync();
+        await Cluster.InstallAsync(["lost-nodes.yaml"], "--set", "csi.freePodsOfLostNodes=true");
+    }
+
+    [Fact]
+    public async Task The_pods_of_a_dead_node_are_deleted_and_those_of_a_node_whose_agent_crashed_are_not()
+    {
+        // The volume waits for these two nodes, so it is placed on them however slowly they start.
+        await Cluster.AddNodeAsync("a");
+        await Cluster.AddNodeAsync("b");
+        (string dead, string crashed, string volume) = (Cluster.Node("a"), Cluster.Node("x"), $"pvc-{Cluster.Namespace}");
+        await CreateKubeletLeaseAsync(dead, seconds: 4);
+        await CreateKubeletLeaseAsync(crashed, seconds: 4);
+        using CancellationTokenSource end = new();
+        using CancellationTokenSource death = CancellationTokenSource.CreateLinkedTokenSource(end.Token);
+        Task kubelets = Task.WhenAll(RenewAsync(dead, death.Token), RenewAsync(crashed, end.Token));
+        try
+        {
+            StartCsiOperator("--free-pods-of-lost-nodes=true");
+            await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 2, "both agents run");
+            await Cluster.CreateVolumeAsync(volume, $"size: 16Mi, placement: {{primaryNode: {dead}, secondaryNode: {Cluster.Node("b")}}}");
+            await Cluster.PhaseAsync(volume, "Protected");
+
+            // Two silent agents must not be the majority.
+            await Cluster.AddNodeAsync("x");
+            await Cluster.AddNodeAsync("y");
+            await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 4, "all agents run");
+            await Cluster.CreateClaimAsync("data", volume);
+            await Cluster.CreateClaimAsync("foreign", $"foreign-{Cluster.Namespace}", driver: "disks.example.com");
+            await Cluster.CreatePodAsync("db", dead, "data");
+            await Cluster.CreatePodAsync("attached", dead, "data", "foreign");
+            await Cluster.CreatePodAsync("unrelated", dead);
+            await Cluster.CreatePodAsync("running", crashed, "data");
+
+            await Cluster["x"].KillAsync();
+            await Cluster["a"].KillAsync();
+            await death.CancelAsync();
+
+            await Cluster.EventAsync("db", "DeletedFromLostNode");
+            await Cluster.EventAsync("attached", "KeptOnLostNode");
+            (await ExistsAsync("db")).ShouldBeFalse();
+            (await TaintsAsync(dead)).ShouldContain(Taint);
+            (await Cluster.StatusAsync(volume, "currentPrimary")).ShouldBe(Cluster.Node("b"));
+
+            await Cluster["a"].StartAsync();
+            await Eventually.TrueAsync(async () => !(await TaintsAsync(dead)).Contains(Taint), "the taint is removed");
+            (await Task.WhenAll(ExistsAsync("attached"), ExistsAsync("unrelated"), ExistsAsync("running"))).ShouldBe([true, true, true]);
+            (await TaintsAsync(crashed)).ShouldNotContain(Taint);
+        }
+        finally
+        {
+            await end.CancelAsync();
+            await kubelets;
+        }
+    }
+
+    [Fact]
+    public async Task The_operator_can_change_nothing_of_a_Node_but_its_own_taint()
+    {
+        string node = Cluster.Node("n");
+        await Cluster.Server.CreateAsync("/api/v1/nodes", node);
+        foreach (string patch in (string[])
+        [
+            """{"metadata": {"labels": {"a": "b"}}}""",
+            """{"spec": {"unschedulable": true}}""",
+            """{"spec": {"taints": [{"key": "colo.dev/node-lost", "effect": "NoExecute"}]}}""",
+        ])
+        {
+            // The API server loads a new policy after a moment.
+            await Eventually.TrueAsync(
+                async () => (await Cluster.Server.SendAsync(
+                    HttpMethod.Patch, $"/api/v1/nodes/{node}?dryRun=All", JsonNode.Parse(patch), MergePatch,
+                    KubeUser.ServiceAccount(Cluster.Namespace, "colo-operator", null))).Body.ToJsonString()
+                    .Contains("may only add or remove the taint", StringComparison.Ordinal),
+                $"{patch} is refused");
+        }
+
+        await Cluster.Server.SendAsync(HttpMethod.Delete, $"/api/v1/nodes/{node}");
+    }
+
+    private Task CreateKubeletLeaseAsync(string node, int seconds) =>
+        Cluster.CreateAsync(Leases, $$"""{"metadata": {"name": "{{node}}"}, "spec": {"leaseDurationSeconds": {{seconds}} } }""");
+
+    private async Task RenewAsync(string node, CancellationToken token)
+    {
+        for (int renewals = 1; !token.IsCancellationRequested; renewals++)
+        {
+            JsonObject patch = new() { ["spec"] = new JsonObject { ["leaseTransitions"] = renewals } };
+            await Cluster.Server.SendAsync(HttpMethod.Patch, $"{Leases}/{node}", patch, MergePatch);
+            await Task.Delay(TimeSpan.FromMilliseconds(500), token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task<int> CountAgentLeasesAsync() =>
+        (await Cluster.Server.SendAsync(HttpMethod.Get, $"/apis/coordination.k8s.io/v1/namespaces/{Cluster.Namespace}/leases"))
+            .Body["items"]!.AsArray().Count;
+
+    private async Task<bool> ExistsAsync(string pod) =>
+        (await Cluster.Server.SendAsync(HttpMethod.Get, Cluster.PodPath(pod))).Code != HttpStatusCode.NotFound;
+
+    private async Task<string[]> TaintsAsync(string node) =>
+    [
+        .. ((await Cluster.Server.SendAsync(HttpMethod.Get, $"/api/v1/nodes/{node}")).Body["spec"]?["taints"]?.AsArray() ?? [])
+            .Select(t => (string)t!["key"]!),
+    ];
+}

@@ -1,0 +1,101 @@
+using System.Text.Json.Nodes;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Consumers;
+using Colo.Operator.LostNodes;
+
+namespace Colo.Operator.Tests;
+
+public sealed class NodeLossTests
+{
+    private static readonly NodeHeartbeats Alive = Node("alive", agent: 0, kubelet: 1);
+
+    [Theory]
+    [InlineData(3, 13, 13, true)]
+    [InlineData(600, 12, 600, false)]
+    [InlineData(2, 600, 600, false)]
+    [InlineData(600, 600, 12, false)]
+    public void A_node_is_lost_only_if_agent_and_kubelet_are_silent_while_the_API_server_works(
+        int agent, int kubelet, int apiWorksFor, bool isLost) =>
+        NodeLoss.Lost([Alive, Node("x", agent, kubelet)], TimeSpan.FromSeconds(apiWorksFor)).Count().ShouldBe(isLost ? 1 : 0);
+
+    [Fact]
+    public void A_node_without_a_kubelets_Lease_is_never_lost() =>
+        NodeLoss.Lost([Alive, new("x", TimeSpan.FromHours(1), null)], TimeSpan.FromHours(1)).ShouldBeEmpty();
+
+    [Fact]
+    public void No_node_is_lost_while_most_agents_are_silent() =>
+        NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 5, 5)], TimeSpan.FromHours(1)).ShouldBeEmpty();
+
+    [Fact]
+    public void A_node_is_back_only_after_a_heartbeat()
+    {
+        NodeHeartbeats renewed = Node("x", agent: 60, kubelet: 1);
+
+        NodeLoss.IsBack(Node("x", agent: 0, kubelet: 60)).ShouldBeTrue();
+        NodeLoss.IsBack(renewed).ShouldBeTrue();
+        NodeLoss.IsBack(renewed with { Kubelet = renewed.Kubelet! with { WasRenewed = false } }).ShouldBeFalse();
+        NodeLoss.IsBack(Node("x", agent: 60, kubelet: 60)).ShouldBeFalse();
+    }
+
+    [Fact]
+    public void An_outage_of_the_API_server_does_not_count_as_time_in_which_it_worked()
+    {
+        Clock clock = new();
+        UnbrokenHeartbeats renewals = new(clock);
+        renewals.Add();
+        clock.Seconds = 2;
+        renewals.Add();
+        renewals.Duration.ShouldBe(TimeSpan.FromSeconds(2));
+
+        clock.Seconds = 6;
+        renewals.Duration.ShouldBe(TimeSpan.Zero);
+        renewals.Add();
+        renewals.Duration.ShouldBe(TimeSpan.Zero);
+    }
+
+    [Theory]
+    [InlineData("StatefulSet", true)]
+    [InlineData("VirtualMachineInstance", true)]
+    [InlineData("DaemonSet", false)]
+    [InlineData(null, false)]
+    public void Only_a_pod_that_a_controller_starts_elsewhere_may_be_deleted(string? controller, bool mayMove) =>
+        (PodMobility.Obstacle(Pod(controller, new())) is null).ShouldBe(mayMove);
+
+    [Fact]
+    public void A_pod_stays_if_it_tolerates_the_taint_or_has_an_attached_volume()
+    {
+        PodSpec usual = new()
+        {
+            Tolerations = [new("node.kubernetes.io/unreachable", "NoExecute")],
+            Volumes = [new() { ["name"] = "token", ["projected"] = new JsonObject() }],
+        };
+        PodSpec attached = usual with { Volumes = [new() { ["name"] = "lun", ["iscsi"] = new JsonObject() }] };
+        PodSpec tolerant = usual with { Tolerations = [new(Key: null, Effect: null)] };
+
+        PodMobility.Obstacle(Pod("StatefulSet", usual)).ShouldBeNull();
+        PodMobility.Obstacle(Pod("StatefulSet", attached)).ShouldNotBeNull().ShouldContain("lun");
+        PodMobility.Obstacle(Pod("StatefulSet", tolerant)).ShouldNotBeNull().ShouldContain("tolerates");
+    }
+
+    private static NodeHeartbeats Node(string name, int agent, int kubelet) =>
+        new(name, TimeSpan.FromSeconds(agent), new("1", TimeSpan.FromSeconds(40), TimeSpan.FromSeconds(kubelet), WasRenewed: true));
+
+    private static Resource<Pod> Pod(string? controller, PodSpec spec) => new(
+        new()
+        {
+            Name = "db-0",
+            OwnerReferences =
+                controller is null ? null : [new() { ApiVersion = "v1", Kind = controller, Name = "n", Uid = "u", Controller = true }],
+        },
+        new(spec));
+
+    private sealed class Clock : TimeProvider
+    {
+        public long Seconds { get; set; }
+
+        public override long TimestampFrequency => 1;
+
+        public override long GetTimestamp() => Seconds;
+    }
+}
