@@ -85,8 +85,41 @@ agent:
   terminationGracePeriodSeconds: 40
   podLabels: {}
   podAnnotations: {}
-  # The agent runs as root (it owns the disks in the pools) without any capability.
+  # The agent runs as root (it owns the disks in the pools). It is privileged if csi.enabled, and otherwise has no capability.
   securityContext: {}             # merged over the default
+
+# The CSI driver csi.colo.dev, which gives volumes to pods through PersistentVolumeClaims.
+csi:
+  enabled: true
+  # true: the operator deletes the pods of a dead node that use our claims, so that they start elsewhere within seconds.
+  # It then may delete any pod, and taint nodes.
+  freePodsOfLostNodes: false
+  # builtin: the operator provisions volumes. sidecars: the stock external-provisioner does, in the operator's pod.
+  controllers: builtin            # builtin | sidecars
+  provisionerSidecar:             # only for sidecars
+    image: registry.k8s.io/sig-storage/csi-provisioner:v5.2.0
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+  # Kubernetes does not allow changes to the last three settings. Delete the StorageClass before such an upgrade. Its volumes stay.
+  storageClass:
+    create: true
+    name: colo
+    default: false                # true: claims without a class use this one
+    mountOptions: []
+    reclaimPolicy: Delete         # Delete | Retain
+    volumeBindingMode: WaitForFirstConsumer   # Immediate creates the volume before the pod's node is known
+    # Fields of a volume's spec, such as {storagePool: fast, resync.maxBytesPerSecond: "100000000", csi.storage.k8s.io/fstype: xfs}.
+    # The default of storagePool is the first of agent.pools.
+    parameters: {}
+  kubeletDirectory: /var/lib/kubelet    # the kubelet's --root-dir
+  # The next three settings keep volumes moving on a node that is short of memory.
+  maxDirtyMiB: 32                 # written data of one volume that may wait in the page cache
+  lockMemory: true                # the agent's pages are never evicted (mlockall)
+  ioFlusher: true                 # the agent's allocations never wait for its own volumes (PR_SET_IO_FLUSHER)
+  keeper:
+    # For each of its two containers. A limit could end fsck, or the keeper that holds the devices.
+    resources:
+      requests: {cpu: 5m, memory: 32Mi}
 
 serviceAccounts:
   operator: {name: "", annotations: {}}

@@ -24,6 +24,12 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The last spec.placement.primaryNode that the operator processed. If the spec differs, a switchover is pending.</summary>
     public string? ObservedPrimaryNode { get; init; }
 
+    /// <summary>
+    /// The record's revision when a user last chose the primary of a volume in use. The primary follows only a consumer with a higher
+    /// token.
+    /// </summary>
+    public long? PrimaryChosenAtRevision { get; init; }
+
     /// <summary>The node of the secondary.</summary>
     public string CurrentSecondary { get; init; } = "";
 
@@ -31,8 +37,8 @@ public sealed record ReplicatedVolumeStatus
     public SecondaryState SecondaryState { get; init; } = SecondaryState.None;
 
     /// <summary>
-    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized and the
-    /// fields whose names start with "record". It increases with each change of the record.
+    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized,
+    /// consumers and the fields whose names start with "record". It increases with each change of the record.
     /// </summary>
     public long? RecordRevision { get; init; }
 
@@ -47,11 +53,17 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public string? RecordContent { get; init; }
 
+    /// <summary>The nodes that may use the volume as a block device. Absent if there are none.</summary>
+    public IReadOnlyList<VolumeConsumer>? Consumers { get; init; }
+
     /// <summary>Size of the disk. Absent until the disk is created.</summary>
     public ByteQuantity? Size { get; init; }
 
     /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>
     public IReadOnlyList<ReplicaStatus> Replicas { get; init; } = [];
+
+    /// <summary>Nodes that ask to use the volume and may not use it now. At most 8 are listed.</summary>
+    public IReadOnlyList<WaitingConsumer>? WaitingConsumers { get; init; }
 
     /// <summary>The NBD endpoint for the guest.</summary>
     public VolumeEndpoint? Endpoint { get; init; }
@@ -127,6 +139,15 @@ public sealed record ReplicaStatus
 
     /// <summary>Description of the replica's fault.</summary>
     public string? Error { get; init; }
+}
+
+public sealed record WaitingConsumer
+{
+    /// <summary>Name of the node.</summary>
+    public required string Node { get; init; }
+
+    /// <summary>The reason why the node may not use the volume.</summary>
+    public string Message { get; init; } = "";
 }
 
 public sealed record VolumeEndpoint

@@ -12,7 +12,7 @@ public sealed partial class AgentOptions
     private const int MaxPoolNameLength = 63;
 
     public IEnumerable<string> Faults() =>
-        [.. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults()];
+        [.. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults(), .. Csi.Faults()];
 
     private IEnumerable<string> NameFaults()
     {
@@ -89,6 +89,11 @@ public sealed partial class AgentOptions
             {
                 yield return $"{option}: expected host:port, not '{address}'";
             }
+        }
+
+        foreach ((string node, string address) in PeerAddresses.Where(p => !p.Value.Contains(':', StringComparison.Ordinal)))
+        {
+            yield return $"--peer-address {node}: expected host:port or unix:/path, not '{address}'";
         }
 
         if (AdvertiseIp.Length > 0 && !IPAddress.TryParse(AdvertiseIp, out _))

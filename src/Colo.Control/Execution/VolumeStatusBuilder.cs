@@ -18,6 +18,7 @@ public static class VolumeStatusBuilder
             TargetPrimary = plan.TargetPrimary ?? record?.Primary ?? "",
             CurrentSecondary = record?.Secondary ?? "",
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
+            WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             Size = input.DiskSize,
             Replicas = [.. input.Nodes.Select(view => Replica(view, record, seen))],
             Endpoint = Endpoint(primary, secondary, guestSocket),
@@ -31,6 +32,7 @@ public static class VolumeStatusBuilder
                 .SelectMany(s => Errors(s.Node, s.Volume!))],
             Conditions = VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
+            PrimaryChosenAtRevision = record is null ? input.PrimaryChosenAtRevision : FollowConsumer.ChosenAtRevision(input, record),
         };
     }
 

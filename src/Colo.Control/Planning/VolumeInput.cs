@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -31,10 +32,19 @@ public sealed record VolumeInput(
     /// <summary>The last applied value of spec.placement.primaryNode. Null: unknown.</summary>
     public string? PrimaryNodeBefore { get; init; }
 
+    /// <summary>The value in the last status. See <see cref="ReplicatedVolumeStatus.PrimaryChosenAtRevision"/>.</summary>
+    public long? PrimaryChosenAtRevision { get; init; }
+
     /// <summary>Time after which a deletion skips an unreachable node. Null: never.</summary>
     public TimeSpan? DeadNodeGrace { get; init; }
 
     public ByteQuantity? DiskSizeBefore { get; init; }
+
+    /// <summary>The record's consumers, and the nodes that report a front of the volume.</summary>
+    public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
+
+    /// <summary>Recent results by node. See <see cref="ConsumerPlan.PodsToCheck"/>.</summary>
+    public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 
     public Stalls Stalls { get; init; }
 

@@ -59,10 +59,15 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 
     public DeletionProgress? Deletion { get; init; }
 
+    public ConsumerPlan Consumers { get; init; } = ConsumerPlan.None;
+
     /// <summary>The value of <see cref="ReportTrust.Annotation"/> that the message offers to the user, or null.</summary>
     public string? Consent { get; init; }
 
     public string? TargetPrimary { get; init; }
+
+    /// <summary>The actions are a switchover to the node of the volume's consumer.</summary>
+    public bool FollowsConsumer { get; init; }
 
     public UnappliedSpec? Unapplied { get; init; }
 }

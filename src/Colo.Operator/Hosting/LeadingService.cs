@@ -1,7 +1,9 @@
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Events;
+using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
+using Colo.Operator.Provisioning;
 using Colo.Operator.Tls;
 using Colo.Operator.Volumes;
 using k8s.Models;
@@ -20,7 +22,9 @@ internal sealed class LeadingService(
     IHostApplicationLifetime lifetime,
     TimeProvider time,
     ILogger<LeadingService> log,
-    AgentCertificateSigner? certificates = null) : BackgroundService
+    LostNodeController? lostNodes = null,
+    AgentCertificateSigner? certificates = null,
+    StorageControllers? storage = null) : BackgroundService
 {
     private volatile bool isReconciling;
 
@@ -36,7 +40,7 @@ internal sealed class LeadingService(
         try
         {
             await Together.RunAsync(
-                end.Token, cluster.RunAsync, recorder.RunAsync,
+                end.Token, WatchAsync, recorder.RunAsync,
                 token => election.RunAsync(leading => LeadAsync(stoppingToken, leading), token));
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
@@ -54,17 +58,22 @@ internal sealed class LeadingService(
         }
     }
 
+    private Task WatchAsync(CancellationToken token) =>
+        lostNodes is null ? cluster.RunAsync(token) : Together.RunAsync(token, cluster.RunAsync, lostNodes.WatchAsync);
+
     /// <summary>Signing starts at once, because an agent without a certificate is unreachable.</summary>
-    private Task LeadAsync(CancellationToken stop, CancellationToken token) => certificates is null
-        ? DriveAsync(stop, token)
-        : Together.RunAsync(token, certificates.RunAsync, together => DriveAsync(stop, together));
+    private Task LeadAsync(CancellationToken stop, CancellationToken token) => Together.RunAsync(
+        token, [together => DriveAsync(stop, together), .. Loop(certificates, c => c.RunAsync), .. Loop(lostNodes, l => l.RunAsync)]);
+
+    private static Func<CancellationToken, Task>[] Loop<T>(T? optional, Func<T, Func<CancellationToken, Task>> run)
+        where T : class => optional is null ? [] : [run(optional)];
 
     private async Task DriveAsync(CancellationToken stop, CancellationToken token)
     {
         await cluster.Heard.WaitAsync(token);
         log.Leads(options.Identity, options.WatchNamespaces.Count == 0 ? "all namespaces" : string.Join(", ", options.WatchNamespaces));
         isReconciling = true;
-        await new Controller(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log)
-            .RunAsync(stop, token);
+        Controller volumes = new(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log);
+        await Together.RunAsync(token, [together => volumes.RunAsync(stop, together), .. Loop(storage, s => s.RunAsync)]);
     }
 }

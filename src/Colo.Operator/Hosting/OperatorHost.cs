@@ -3,9 +3,12 @@ using Colo.Control;
 using Colo.Hosting;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.Consumers;
 using Colo.Operator.Events;
+using Colo.Operator.LostNodes;
 using Colo.Operator.Metrics;
 using Colo.Operator.Options;
+using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
@@ -40,7 +43,9 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
+        builder.Services.AddLostNodes(options);
         builder.Services.AddLeadership(options);
+        builder.Services.AddProvisioning(options);
         replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
@@ -98,8 +103,37 @@ public static class OperatorHost
         services.AddSingleton<QuiescedCheckpoint>();
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
+        services.AddSingleton<PodChecker>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
+    }
+
+    private static void AddProvisioning(this IServiceCollection services, OperatorOptions options)
+    {
+        if (options.Csi)
+        {
+            services.AddSingleton<DriverVolumes>();
+            services.AddSingleton<StorageWatch>();
+            services.AddSingleton<Provisioner>();
+            services.AddSingleton<ClassPublisher>();
+            services.AddSingleton<StorageControllers>();
+        }
+
+        if (options.CsiSocket.Length > 0)
+        {
+            services.AddSingleton<ControllerService>();
+            services.AddHostedService<CsiSocket>();
+        }
+    }
+
+    private static void AddLostNodes(this IServiceCollection services, OperatorOptions options)
+    {
+        if (options.FreePodsOfLostNodes)
+        {
+            services.AddSingleton<KubeletLeases>();
+            services.AddSingleton<StrandedPods>();
+            services.AddSingleton<LostNodeController>();
+        }
     }
 
     private static void AddLeadership(this IServiceCollection services, OperatorOptions options)

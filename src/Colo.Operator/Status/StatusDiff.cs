@@ -39,6 +39,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        Consumers = null,
         LastUpdateTime = null,
 
         // The writer sets this field, and the publisher compares it separately.
@@ -54,6 +55,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        Consumers = null,
         LastUpdateTime = null,
         ObservedGeneration = null,
     };
