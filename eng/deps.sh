@@ -62,6 +62,7 @@ ethtool                      ethtool
 catatonit                    catatonit
 mmdebstrap                   mmdebstrap
 buildah                      buildah
+postgresql-15                /usr/lib/postgresql/*/bin/postgres
 LIST
 }
 

@@ -54,7 +54,8 @@ load_images() {
 install_chart() {
   in_cluster "$COLO_PROGRAMS/helm" install "$release" charts/colo-operator --kubeconfig "$COLO_STATE/admin.kubeconfig" \
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
-    --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s >"$results/helm.log" 2>&1 ||
+    --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
+    --set csi.freePodsOfLostNodes=true >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
 }

@@ -5,6 +5,7 @@
 for node in $(node_names); do
   # Frozen processes do not die.
   cgroup_thaw "$node" 2>/dev/null || true
+  end_node "$node"
 done
 for file in "$state"/pids/*; do
   [[ ! -e $file ]] || end_process "$(basename "$file")"

@@ -62,6 +62,17 @@ end_process() {   # NAME: SIGKILL, since nothing here has a state worth saving a
 }
 ended() { ! pid_of "$1"; }
 
+# A real machine loses its loop devices with its power. Here they belong to the kernel that all nodes share.
+end_node() {
+  local pid device devices=""
+  if pid=$(pid_of "$1"); then devices=$(find "/proc/$pid/root/run/colo/csi/devices" -type l -printf '%l\n' 2>/dev/null) || true; fi
+  end_process "$1"
+  for device in $devices; do
+    # Another program may have the number by now.
+    [[ $(losetup --noheadings --output BACK-FILE "$device" 2>/dev/null) != /pvc-* ]] || losetup --detach "$device" || true
+  done
+}
+
 # ---- cgroups: one for the control plane and one per node, to freeze a node and give it a CPU share ----
 
 # Version 1 has a hierarchy for each of these controllers. Version 2 has one hierarchy, and this list is empty.

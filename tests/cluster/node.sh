@@ -135,7 +135,7 @@ YAML
 # Disconnect first. Dying processes send FIN or RST, but a machine without power does not.
 kill_() {
   in_switch ip link set "$cable" down
-  end_process "$node"        # its PID 1: the kernel ends every process of the pid namespace with it
+  end_node "$node"           # its PID 1: the kernel ends every process of the pid namespace with it
 }
 
 cut_() { in_switch ip link set "$cable" down; }

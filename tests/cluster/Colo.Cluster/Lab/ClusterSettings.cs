@@ -18,6 +18,8 @@ internal static class ClusterSettings
 
     public static string Release => "colo-operator";
 
+    public static string AgentSet => $"daemonset/{Release}-agent";
+
     public static string Chart => Path.Combine(Built.Repository, "charts", "colo-operator");
 
     public static async Task<string> ScriptAsync(string name, params string[] arguments) =>

@@ -14,6 +14,8 @@ namespace Colo.Cluster.Lab;
 /// </summary>
 public sealed class KubeCluster : IDisposable
 {
+    private static readonly TimeSpan RolloutTimeout = TimeSpan.FromMinutes(4);
+
     private readonly TempDirectory cache = new();
     private readonly Kubectl kubectl;
 
@@ -59,6 +61,18 @@ public sealed class KubeCluster : IDisposable
             ? NodeOf(leader.Node) : null;
     }
 
+    /// <summary>Upgrades the release to the other one of the two image tags, and waits for the agents.</summary>
+    internal async Task UpgradeAsync()
+    {
+        string image = await kubectl.OutputAsync(
+            "-n", ClusterSettings.Namespace, "get", ClusterSettings.AgentSet, "-o", "jsonpath={..containers[0].image}");
+        string tag = image.Contains(":e2e-next", StringComparison.Ordinal) ? "e2e" : "e2e-next";
+        await RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", $"image.tag={tag}");
+        await RolledOutAsync();
+    }
+
+    internal Task RolledOutAsync() => RunAsync("kubectl", "rollout", "status", ClusterSettings.AgentSet, "--timeout=200s");
+
     internal Task StopApiServerAsync() => ClusterSettings.ScriptAsync("control.sh", "stop", "kube-apiserver");
 
     internal Task StartApiServerAsync() => ClusterSettings.ScriptAsync("control.sh", "start", "kube-apiserver");
@@ -72,6 +86,11 @@ public sealed class KubeCluster : IDisposable
     }
 
     public void Dispose() => cache.Dispose();
+
+    private static async Task RunAsync(string program, params string[] arguments) => (await Tool.RunAsync(
+        await KubePrograms.PathOfAsync(program),
+        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, .. arguments],
+        RolloutTimeout)).EnsureSuccess();
 
     private async Task<string?> UnreadyNodesAsync()
     {

@@ -7,6 +7,9 @@ internal static class Measurements
 {
     public static string Scenario => TestContext.Current.TestMethod?.MethodName ?? "outside";
 
+    /// <summary>The scenario's name as the name of a Kubernetes object.</summary>
+    public static string ObjectName => Scenario[..Math.Min(Scenario.Length, 40)].ToLowerInvariant().Replace('_', '-').Trim('-');
+
     public static void Add(string note)
     {
         Directory.CreateDirectory(Path.Combine(ClusterSettings.Results, "notes"));

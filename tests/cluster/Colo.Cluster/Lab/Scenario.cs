@@ -6,7 +6,7 @@ namespace Colo.Cluster.Lab;
 /// <summary>Starts each scenario on a healthy cluster, collects diagnostics if it fails, and deletes its volumes.</summary>
 public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
 {
-    private readonly List<Volume> volumes = [];
+    private readonly List<IAsyncDisposable> volumes = [];
 
     protected KubeCluster Cluster => cluster;
 
@@ -21,7 +21,7 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
 
         // Repair the nodes first, because deleting a volume needs its agents.
         await cluster.HealthyAsync();
-        foreach (Volume volume in volumes)
+        foreach (IAsyncDisposable volume in volumes)
         {
             await volume.DisposeAsync();
         }
@@ -38,6 +38,14 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         volumes.Add(volume);
         await volume.WaitProtectedAsync();
         return volume;
+    }
+
+    internal async Task<Claim> ClaimAsync(string script, string volumeMode = "Filesystem")
+    {
+        Claim claim = new(cluster, Measurements.ObjectName);
+        volumes.Add(claim);
+        await claim.ApplyAsync(script, volumeMode);
+        return claim;
     }
 
     /// <summary>Injects a fault under load. The secondary's node must take over, and the old primary must stop acknowledging.</summary>

@@ -46,8 +46,7 @@ internal sealed class Volume : IAsyncDisposable
     /// <summary>Applies a minimal manifest.</summary>
     public static async Task<Volume> ApplyAsync(KubeCluster cluster, Node primary, Node secondary)
     {
-        string name = Measurements.Scenario.ToLowerInvariant().Replace('_', '-');
-        name = name[..Math.Min(name.Length, 40)].Trim('-');
+        string name = Measurements.ObjectName;
         Volume volume = new(cluster, name, primary.Name, secondary.Name);
         await cluster.Kubectl.ApplyAsync(
             $$"""

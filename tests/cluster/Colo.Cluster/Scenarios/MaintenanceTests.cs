@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
 using Colo.Testing;
-using Colo.Testing.Kube;
 using Colo.Testing.Qemu;
 
 namespace Colo.Cluster.Scenarios;
@@ -9,8 +8,6 @@ namespace Colo.Cluster.Scenarios;
 /// <summary>Planned maintenance under load loses no write and causes no failover.</summary>
 public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
 {
-    private static readonly TimeSpan RolloutTimeout = TimeSpan.FromMinutes(4);
-
     [Fact]
     public async Task Node_of_the_primary_drained_and_then_switched_off()
     {
@@ -58,7 +55,8 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
     {
         Volume volume = await VolumeAsync();
         await RollAsync(
-            volume, () => Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "rollout", "restart", "daemonset", AgentSet));
+            volume,
+            () => Cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "rollout", "restart", ClusterSettings.AgentSet));
     }
 
     [Fact]
@@ -76,8 +74,7 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
             await GuestInitramfs.BuildAsync(directory), volume.SocketOn(volume.Primary), volume.Uid, Files);
         await guest.WaitForAsync("wrote 3");
         long start = Stopwatch.GetTimestamp();
-        await HelmUpgradeAsync("e2e-next");
-        await RolledOutAsync();
+        await Cluster.UpgradeAsync();
         Measurements.Add("upgrade took", Stopwatch.GetElapsedTime(start));
         await guest.WaitForAsync($"verified {Files} files");
         await guest.WaitForPowerOffAsync();
@@ -88,8 +85,6 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         (await Tool.RunAsync("/sbin/e2fsck", "-fn", copy)).EnsureSuccess();
     }
 
-    private static string AgentSet => $"{ClusterSettings.Release}-agent";
-
     private async Task RollAsync(Volume volume, Func<Task> roll)
     {
         await using GuestWriter guest = volume.WriterOn(volume.Primary);
@@ -97,7 +92,7 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         guest.ResetGap();
         long start = Stopwatch.GetTimestamp();
         await roll();
-        await RolledOutAsync();
+        await Cluster.RolledOutAsync();
         Measurements.Add("rollout took", Stopwatch.GetElapsedTime(start));
         await guest.WaitForWritesAsync(500);
         Measurements.Add("longest silence", guest.LongestGap);
@@ -107,16 +102,4 @@ public sealed class MaintenanceTests(KubeCluster cluster) : Scenario(cluster)
         await guest.DisposeAsync();
         await volume.VerifyAsync();
     }
-
-    private async Task RolledOutAsync() => (await Tool.RunAsync(
-        await KubePrograms.PathOfAsync("kubectl"),
-        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "rollout", "status", "daemonset", AgentSet,
-            "--timeout=200s"],
-        RolloutTimeout)).EnsureSuccess();
-
-    private static async Task HelmUpgradeAsync(string tag) => (await Tool.RunAsync(
-        await KubePrograms.PathOfAsync("helm"),
-        ["--kubeconfig", ClusterSettings.Kubeconfig, "-n", ClusterSettings.Namespace, "upgrade", ClusterSettings.Release,
-            ClusterSettings.Chart, "--reuse-values", "--set", $"image.tag={tag}"]))
-        .EnsureSuccess();
 }

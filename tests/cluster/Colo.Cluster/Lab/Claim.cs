@@ -1,0 +1,123 @@
+using System.Text.Json.Nodes;
+using Colo.Testing;
+
+namespace Colo.Cluster.Lab;
+
+/// <summary>A claim of the chart's StorageClass, and a StatefulSet whose one pod uses it. Disposing it deletes both.</summary>
+internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
+{
+    /// <summary>The user "nobody", which the image's /etc/passwd has.</summary>
+    private const int User = 65534;
+
+    public string Pod => name + "-0";
+
+    /// <summary>The name of the PersistentVolume and of the ReplicatedVolume.</summary>
+    private string volume = "";
+    private string uid = "";
+
+    /// <summary>
+    /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network, and
+    /// the claim at /data.
+    /// </summary>
+    public async Task ApplyAsync(string script, string volumeMode = "Filesystem")
+    {
+        bool isBlock = volumeMode == "Block";
+        await cluster.Kubectl.ApplyAsync(
+            $$"""
+            apiVersion: v1
+            kind: PersistentVolumeClaim
+            metadata: {name: {{name}}}
+            spec:
+              storageClassName: colo
+              accessModes: [ReadWriteOnce]
+              volumeMode: {{volumeMode}}
+              resources: {requests: {storage: 256Mi} }
+            ---
+            apiVersion: apps/v1
+            kind: StatefulSet
+            metadata: {name: {{name}}}
+            spec:
+              selector: {matchLabels: {app: {{name}} } }
+              template:
+                metadata: {labels: {app: {{name}} } }
+                spec:
+                  hostNetwork: true
+                  terminationGracePeriodSeconds: 2
+                  securityContext: {runAsUser: {{(isBlock ? 0 : User)}}, fsGroup: {{User}}}
+                  containers:
+                    - name: main
+                      image: localhost/colo-agent:e2e
+                      imagePullPolicy: Never
+                      command: [bash, -ec, {{JsonValue.Create(script).ToJsonString()}}]
+                      volumeMounts: [{name: usr, mountPath: /usr, readOnly: true}{{(isBlock ? "" : ", {name: data, mountPath: /data}")}}]
+                      volumeDevices: [{{(isBlock ? "{name: data, devicePath: /data}" : "")}}]
+                  volumes:
+                    - {name: usr, hostPath: {path: /usr} }
+                    - {name: data, persistentVolumeClaim: {claimName: {{name}} } }
+            """);
+        await Poll.UntilAsync($"{name} is bound", async () =>
+        {
+            volume = (await cluster.Kubectl.OutputAsync("get", "pvc", name, "-o", "jsonpath={.spec.volumeName}")).Trim();
+            return volume.Length > 0 ? null : "pending";
+        });
+        uid = await FieldAsync("metadata.uid");
+        await WaitProtectedAsync();
+    }
+
+    /// <summary>Waits until the pod runs, and returns its node.</summary>
+    public async Task<Node> NodeAsync()
+    {
+        string[] found = [];
+        await Poll.UntilAsync($"{Pod} runs", async () =>
+        {
+            ToolResult pod = await cluster.Kubectl.RunAsync("get", "pod", Pod, "-o", "jsonpath={.status.phase} {.spec.nodeName}");
+            found = pod.Output.Trim().Split(' ');
+            return found is ["Running", _] ? null : pod.Output + pod.Error;
+        });
+        return cluster.NodeOf(found[1]);
+    }
+
+    /// <summary>Returns a field of the ReplicatedVolume, such as "status.term".</summary>
+    public async Task<string> FieldAsync(string path) =>
+        (await cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "get", "rvol", volume, "-o", $"jsonpath={{.{path}}}")).Trim();
+
+    public Task WaitProtectedAsync() =>
+        Poll.UntilAsync($"{name} is Protected", async () => await FieldAsync("status.phase") is var now && now == "Protected" ? null : now);
+
+    /// <summary>Fails unless the volume, its files, its mounts and its loop devices disappear from all nodes.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await cluster.Kubectl.OutputAsync("delete", "--wait=false", "--ignore-not-found", "statefulset,pvc", name);
+        if (uid.Length > 0)
+        {
+            await Poll.UntilAsync($"nothing is left of {name}", LeftoverAsync);
+        }
+    }
+
+    private async Task<string?> LeftoverAsync()
+    {
+        string objects = await cluster.Kubectl.OutputAsync(
+            "-n", ClusterSettings.Namespace, "get", "pv,rvol", volume, "--ignore-not-found", "-o", "name");
+        if (objects.Trim().Length > 0)
+        {
+            return objects;
+        }
+
+        foreach (Node node in cluster.Nodes)
+        {
+            if (Directory.Exists(node.OnDisk($"/var/lib/colo/default/{uid}")))
+            {
+                return $"a replica on {node.Name}";
+            }
+
+            string mounts = await ClusterSettings.ScriptAsync("node.sh", "sh", node.Name, "cat", "/proc/1/mounts");
+            if (mounts.Contains("csi.colo.dev", StringComparison.Ordinal) || mounts.Contains(volume, StringComparison.Ordinal))
+            {
+                return $"a mount on {node.Name}";
+            }
+        }
+
+        string loops = (await Tool.RunAsync("/sbin/losetup", "--list")).EnsureSuccess();
+        return loops.Contains(volume, StringComparison.Ordinal) ? loops : null;
+    }
+}

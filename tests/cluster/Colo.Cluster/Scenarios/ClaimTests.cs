@@ -1,0 +1,102 @@
+using System.Diagnostics;
+using Colo.Cluster.Lab;
+
+namespace Colo.Cluster.Scenarios;
+
+/// <summary>PostgreSQL runs on a claim, and a client checks its commits. Each scenario ends by deleting the claim.</summary>
+public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
+{
+    [Fact]
+    public Task Claim_whose_node_is_killed() => WithDatabaseAsync(async (_, client, node) =>
+    {
+        await node.KillAsync();
+        await client.WaitForCommitsAsync(except: node);
+        await node.BootAsync();
+    });
+
+    [Fact]
+    public Task Claim_whose_node_loses_its_network() => WithDatabaseAsync(async (_, client, node) =>
+    {
+        await node.CutAsync();
+        await client.WaitForCommitsAsync(except: node);
+        await node.HealAsync();
+    });
+
+    [Fact]
+    public Task Claim_whose_two_nodes_restart_at_once() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        Node[] both = [node, Cluster.NodeOf(await claim.FieldAsync("status.currentSecondary"))];
+        await Task.WhenAll(both.Select(one => one.KillAsync()));
+        await Task.WhenAll(both.Select(one => one.BootAsync()));
+        await client.WaitForCommitsAsync(within: 2 * Poll.StepTimeout);
+    });
+
+    [Fact]
+    public Task Claim_whose_node_is_emptied_by_a_drain() => WithDatabaseAsync(async (_, client, node) =>
+    {
+        try
+        {
+            await Cluster.Kubectl.OutputAsync("drain", node.Name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=80s");
+            await client.WaitForCommitsAsync(except: node);
+        }
+        finally
+        {
+            await Cluster.Kubectl.OutputAsync("uncordon", node.Name);
+        }
+    });
+
+    [Fact]
+    public Task Claim_whose_agent_and_keeper_are_killed_in_turn() => WithDatabaseAsync(async (_, client, node) =>
+    {
+        foreach (string program in new[] { "colo-agent.dll", "colo-keeper.dll" })
+        {
+            await node.SignalAsync("KILL", program);
+            await client.WaitForCommitsAsync();
+        }
+
+        client.Errors.ShouldBe(0);
+    });
+
+    [Fact]
+    public Task Claim_whose_agents_are_upgraded() => WithDatabaseAsync(async (_, client, _) =>
+    {
+        await Cluster.UpgradeAsync();
+        await client.WaitForCommitsAsync();
+        client.Errors.ShouldBe(0);
+    });
+
+    [Fact]
+    public Task Claim_without_an_api_server() => WithDatabaseAsync(async (_, client, _) =>
+    {
+        await Cluster.StopApiServerAsync();
+        try
+        {
+            await client.WaitForCommitsAsync();
+        }
+        finally
+        {
+            await Cluster.StartApiServerAsync();
+        }
+
+        await Cluster.HealthyAsync();
+        client.Errors.ShouldBe(0);
+    });
+
+    /// <param name="fault">Gets the node that runs the database.</param>
+    private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault)
+    {
+        long start = Stopwatch.GetTimestamp();
+        await using DatabaseClient client = new(Cluster.Nodes);
+        Claim claim = await ClaimAsync(DatabaseClient.Server);
+        await client.WaitForCommitsAsync();
+        Measurements.Add("apply to commits", Stopwatch.GetElapsedTime(start));
+
+        await fault(claim, client, await claim.NodeAsync());
+
+        await Cluster.HealthyAsync();
+        await claim.WaitProtectedAsync();
+        await client.WaitForCommitsAsync();
+        await client.VerifyAsync(await claim.NodeAsync());
+        Measurements.Add("longest pause", client.LongestPause);
+    }
+}
