@@ -10,7 +10,7 @@ root=${1:-$PWD}
 helm=$(eng/kube.sh)/helm
 chart=charts/colo-operator
 
-# render TEMPLATE FILE [ARGUMENT...]: one template of the chart, without what only Helm needs.
+# render TEMPLATE FILE [ARGUMENT...]: one template of the chart, without what only Helm needs, and without the blank last line that some versions of Helm print.
 render() {
   local template=$1 file=$root/config/$2
   shift 2
@@ -18,7 +18,7 @@ render() {
   {
     echo "# Generated from $chart/templates/$template by \`make manifests\`. Do not edit."
     "$helm" template colo-operator "$root/$chart" --namespace colo-system --kube-version 1.35 --show-only "templates/$template" "$@" |
-      sed -E '/^ *helm\.sh\/chart: /d; /^# Source: /d; s/^( *app\.kubernetes\.io\/managed-by: )Helm$/\1kustomize/' | sed '1{/^---$/d}'
+      sed -E '/^ *helm\.sh\/chart: /d; /^# Source: /d; s/^( *app\.kubernetes\.io\/managed-by: )Helm$/\1kustomize/' | sed '1{/^---$/d}; ${/^$/d}'
   } >"$file"
 }
 
