@@ -56,9 +56,10 @@ public static class ConsumerPlanner
         ];
         string[] silent = [.. kept.Select(c => c.Node).Where(n => !FrontOn(input, n).Answers)];
         ConsumerPlan plan = input.Intent.Delete ? ForDeletion(input, kept, requests) : ForRequests(input, record, kept, requests);
+        IEnumerable<string> rivals = requests.Any(r => r.Access == ConsumerAccess.Shared) ? kept.Select(c => c.Node) : silent;
         plan = plan with
         {
-            PodsToCheck = input.Intent.Delete ? silent : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. silent],
+            PodsToCheck = input.Intent.Delete ? silent : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. rivals],
             Revoked = [.. record.Consumers.Except(plan.Consumers).Select(c => new Revocation(c.Node, IsLost: silent.Contains(c.Node)))],
             Waiting = [.. plan.Waiting.Take(MaxWaiting)],
         };
@@ -113,7 +114,7 @@ public static class ConsumerPlanner
                 continue;
             }
 
-            List<VolumeConsumer> others = Fits(kept, access) ? kept : [.. kept.Where(c => !IsLost(input, c, LostWithPod))];
+            List<VolumeConsumer> others = [.. kept.Where(c => !IsLost(input, c, LostWithPod))];
             if (pod.HasPod != true)
             {
                 waiting.Add(new() { Node = request.Node, Message = $"{request.Node} may not use the volume: {pod.Reason}" });
@@ -121,6 +122,15 @@ public static class ConsumerPlanner
             else if (!Fits(others, access))
             {
                 waiting.Add(new() { Node = request.Node, Message = $"{request.Node} waits: {Obstacle(input, others, access)}" });
+            }
+            else if (others.FirstOrDefault(c => !FrontOn(input, c.Node).Answers || HasPod(input, c.Node) != true) is { } doubtful)
+            {
+                // The new pod may replace one that was deleted by force and still runs. Two such pods must not write side by side.
+                waiting.Add(new()
+                {
+                    Node = request.Node,
+                    Message = $"{request.Node} waits: it can share the volume only while {doubtful.Node} answers and has a pod for it",
+                });
             }
             else if (granted is null)
             {

@@ -118,6 +118,18 @@ public sealed class ConsumerTests
     }
 
     [Fact]
+    public void A_pod_never_shares_a_volume_with_the_pod_that_it_replaces()
+    {
+        VolumeConsumer former = X with { Access = Shared };
+        VolumeInput Replaced(ObservedFront front) => With(Input([former], front, Asks("y", Shared)), "x", NoPod);
+
+        Next(Replaced(Silent("x", 3))).ShouldBe([new("y", 13, Shared)]);
+        Next(Replaced(Silent("x", 1))).ShouldBeNull();
+        Next(Replaced(Uses(former))).ShouldBeNull();
+        VolumePlanner.Plan(Replaced(Uses(former))).Consumers.PodsToCheck.ShouldBe(["y", "x"]);
+    }
+
+    [Fact]
     public void Shared_and_exclusive_access_do_not_mix()
     {
         Next(Input([X], Uses(X), Asks("y", Shared))).ShouldBeNull();
