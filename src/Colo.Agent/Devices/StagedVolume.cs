@@ -81,6 +81,11 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
         {
             await front.DisposeAsync();
         }
+
+        if (state.Front.CacheFile is { } cache)
+        {
+            await FileThread.RunAsync(() => WholeFile.Delete(cache));
+        }
     }
 
     private static StageState? Read(string file, ILogger log)

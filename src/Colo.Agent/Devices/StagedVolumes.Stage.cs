@@ -100,6 +100,7 @@ internal sealed partial class StagedVolumes
     private async Task<StagedVolume> OpenAsync(StageRequest request, CancellationToken token)
     {
         FrontSpec front = await lookup.FindAsync(request.Name, request.IsShared ? ConsumerAccess.Shared : ConsumerAccess.Exclusive, token);
+        front = front with { CacheFile = Path.Combine(CacheDirectory, front.Uid) };
         string prefix = request.Name[..Math.Min(request.Name.Length, MaxDevicePrefixLength)];
         string device = $"{prefix}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
         return Add(new(front, device, request.StagingPath, request.Filesystem, BootId.Current) { Targets = [] });

@@ -29,10 +29,13 @@ internal sealed partial class StagedVolumes(
 
     private string StateDirectory => Path.Combine(options.RunDirectory, "volumes");
 
+    private string CacheDirectory => Path.Combine(options.RunDirectory, "caches");
+
     /// <summary>Opens the stored fronts, so that the agent's first report lists them. Does not wait for the keeper.</summary>
     public override Task StartAsync(CancellationToken cancellationToken)
     {
         PrivateDirectory.Create(options.RunDirectory);
+        PrivateDirectory.Create(CacheDirectory);
         foreach (StageState state in StagedVolume.Load(StateDirectory, log))
         {
             Add(state);

@@ -12,7 +12,13 @@ public interface IVolumeFronts
 }
 
 /// <param name="Token">0 for a new front, or the stored token of a front that is resumed after a restart of the agent.</param>
-public sealed record FrontSpec(string Namespace, string Name, string Uid, long LengthBytes, ConsumerAccess Access, long Token);
+public sealed record FrontSpec(string Namespace, string Name, string Uid, long LengthBytes, ConsumerAccess Access, long Token)
+{
+    /// <summary>
+    /// The front stores there which cache holds its unflushed writes, so that a resumed front detects their loss. Null: it stores nothing.
+    /// </summary>
+    public string? CacheFile { get; init; }
+}
 
 /// <summary>
 /// A volume as a disk that follows its primary. Requests wait until there is a grant and a primary. Disposing withdraws the report, and

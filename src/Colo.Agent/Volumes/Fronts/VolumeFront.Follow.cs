@@ -1,5 +1,7 @@
+using System.Text;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Linux;
 
 namespace Colo.Agent.Volumes;
 
@@ -24,6 +26,9 @@ internal sealed partial class VolumeFront
     /// <summary>0 until the grant.</summary>
     private long grant;
     private bool isReported;
+
+    /// <summary>The cache of the last link that was used, perhaps by the previous agent.</summary>
+    private PrimaryCache? lastCache;
     private (FrontTarget Target, CancellationTokenSource Left, Task Linking)? following;
 
     /// <summary>Reads the record while there is no link or a request is stalled. A front whose requests flow reads nothing.</summary>
@@ -221,11 +226,25 @@ internal sealed partial class VolumeFront
             return $"its disk has {opened.LengthBytes} bytes, not {LengthBytes}";
         }
 
+        if (lastCache is null && spec is { Token: > 0, CacheFile: { } file } && Paths.Exists(file))
+        {
+            // The previous agent may have acknowledged writes that were not flushed.
+            lastCache = await File.ReadAllLinesAsync(file, left) is [var formerNode, var description]
+                ? PrimaryCache.Parse(formerNode, description)
+                : throw new IOException($"{file} is damaged");
+            Interlocked.Increment(ref changes);
+        }
+
         if (HasLostWrites(opened))
         {
             // A filesystem would flush successfully, and then refer to blocks that were never stored.
             Fail(
                 $"Writes that were not flushed may be lost, because the disk on {target.Primary} lost power or failed. Recreate the pod.");
+        }
+        else if (opened.Cache != lastCache)
+        {
+            await StoreAsync(opened.Cache);
+            lastCache = opened.Cache;
         }
 
         lock (guard)
@@ -254,9 +273,13 @@ internal sealed partial class VolumeFront
     {
         lock (guard)
         {
-            return link is { } former && Interlocked.Read(ref changes) > flushedChanges && !opened.Cache.HasWritesOf(former.Cache);
+            return lastCache is { } former && Interlocked.Read(ref changes) > flushedChanges && !opened.Cache.HasWritesOf(former);
         }
     }
+
+    private Task StoreAsync(PrimaryCache cache) => spec.CacheFile is { } file
+        ? FileThread.RunAsync(() => WholeFile.Replace(file, Encoding.UTF8.GetBytes($"{cache.Node}\n{cache.Description}\n")))
+        : Task.CompletedTask;
 
     private void Fail(string reason)
     {
@@ -266,7 +289,7 @@ internal sealed partial class VolumeFront
         }
     }
 
-    /// <summary>Fails all requests for good. The operator then revokes the grant, so a restart of the agent does not undo this.</summary>
+    /// <summary>Fails all requests for good. The operator then revokes the grant.</summary>
     private bool End(Ending how)
     {
         lock (guard)

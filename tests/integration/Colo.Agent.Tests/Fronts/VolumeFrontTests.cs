@@ -19,6 +19,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private volatile VolumeRecord? record =
         new("v", 1, "a", "b", SecondaryState.InSync, revision: Token, consumers: [new("x", Token, ConsumerAccess.Exclusive)]);
     private int reads;
+    private volatile string life = "life";
 
     string IVolumeRecordStore.Location => "memory";
 
@@ -130,6 +131,25 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
     }
 
+    [Fact]
+    public async Task A_resumed_front_fails_if_the_primary_lost_its_cache_however_often_it_is_resumed()
+    {
+        using TempDirectory directory = new();
+        async Task<BlockStatus> ResumeAndWriteAsync()
+        {
+            await using VolumeFront front = Start(Token, directory.File("cache"));
+            return await CompletedAsync(front.FillAsync(0xaa));
+        }
+
+        (await ResumeAndWriteAsync()).ShouldBe(BlockStatus.Ok);
+        (await ResumeAndWriteAsync()).ShouldBe(BlockStatus.Ok);
+
+        life = "after a power loss";
+
+        (await ResumeAndWriteAsync()).ShouldBe(BlockStatus.IoError);
+        (await ResumeAndWriteAsync()).ShouldBe(BlockStatus.IoError);
+    }
+
     Task<VolumeRecord?> IVolumeRecordStore.ReadAsync(CancellationToken token)
     {
         Interlocked.Increment(ref reads);
@@ -143,13 +163,13 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
     Task IVolumeRecordStore.DeleteAsync(CancellationToken token) => throw new NotSupportedException();
 
-    private VolumeFront Start(long token) => VolumeFront.Start(
-        new("test", "v", "v", LengthBytes, ConsumerAccess.Exclusive, token),
+    private VolumeFront Start(long token, string? cacheFile = null) => VolumeFront.Start(
+        new("test", "v", "v", LengthBytes, ConsumerAccess.Exclusive, token) { CacheFile = cacheFile },
         new(this, _ => Task.FromResult(false)),
         new("x", ConnectAsync, reports, time, NullLogger.Instance));
 
     private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) => record?.ConsumerOn("x")?.Token == target.Token
-        ? Task.FromResult<PrimaryLink>(new LocalLink(disks[target.Primary], new(target.Primary, "life", "", MayMissWrites: false), new()))
+        ? Task.FromResult<PrimaryLink>(new LocalLink(disks[target.Primary], new(target.Primary, life, "", MayMissWrites: false), new()))
         : throw new IOException("refused");
 
     private async Task<VolumeFront> ConnectedAsync()
