@@ -32,7 +32,7 @@ internal sealed class FuseServer
     private int readers;
     private int inFlight;
     private volatile bool isSuspended;
-    private volatile bool hasWritten;
+    private volatile bool isAttached;
 
     /// <param name="disk">Not owned.</param>
     /// <param name="memory">May contain requests of the previous process.</param>
@@ -40,7 +40,7 @@ internal sealed class FuseServer
     public FuseServer(
         string fileName, IBlockDevice disk, IReadOnlyList<FuseChannel> channels, RequestMemory memory, bool isNew, ILogger log)
     {
-        (this.fileName, this.disk, this.log, hasWritten) = (fileName, disk, log, !isNew);
+        (this.fileName, this.disk, this.log, isAttached) = (fileName, disk, log, !isNew);
         queues = [.. channels.Select((channel, index) => CreateQueue(channel, [.. memory.SlotsOf(index)]))];
         readers = queues.Length;
     }
@@ -220,6 +220,9 @@ internal sealed class FuseServer
         EndRequest();
     }
 
+    /// <summary>From now on every sync reaches the disk, which may hold unflushed writes of an earlier device.</summary>
+    public void NoteAttached() => isAttached = true;
+
     /// <summary>A request that throws must not end the process: the next one would find it in its slot, and end too.</summary>
     private ValueTask<BlockStatus> Execute(RequestSlot slot)
     {
@@ -229,7 +232,7 @@ internal sealed class FuseServer
             if (opcode == Opcode.FSync)
             {
                 // The kernel syncs a file when it attaches it to a loop device. That must not wait for a disk that does not answer yet.
-                return hasWritten ? disk.FlushAsync() : new(BlockStatus.Ok);
+                return isAttached ? disk.FlushAsync() : new(BlockStatus.Ok);
             }
 
             if (opcode == Opcode.Read)
@@ -238,7 +241,6 @@ internal sealed class FuseServer
                 return disk.ReadAsync(read.OffsetBytes, slot.Data(read.LengthBytes));
             }
 
-            hasWritten = true;
             if (opcode == Opcode.FAllocate)
             {
                 return Allocate(MemoryMarshal.Read<FAllocateIn>(slot.Body));

@@ -58,6 +58,7 @@ internal sealed class ServedDevice : IDisposable
             throw;
         }
 
+        device.Server.NoteAttached();
         return device;
     }
 
