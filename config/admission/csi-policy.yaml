@@ -30,6 +30,20 @@ spec:
     - expression: has(variables.spec.csi) && variables.spec.csi.driver == 'csi.colo.dev'
       reason: Forbidden
       message: the operator writes only PersistentVolumes of the driver csi.colo.dev
+    # A node may read the Secrets that the volumes of its pods name.
+    - expression: >-
+        request.operation != 'CREATE' || !has(object.spec.csi) || !(has(object.spec.csi.nodeStageSecretRef) ||
+        has(object.spec.csi.nodePublishSecretRef) || has(object.spec.csi.nodeExpandSecretRef) ||
+        has(object.spec.csi.controllerPublishSecretRef) || has(object.spec.csi.controllerExpandSecretRef))
+      reason: Forbidden
+      message: the operator creates no PersistentVolume that names a Secret
+    # The provisioner that these annotations name deletes the volume handle, whatever the driver is.
+    - expression: >-
+        request.operation == 'DELETE' || !has(object.metadata.annotations) ||
+        ['pv.kubernetes.io/provisioned-by', 'pv.kubernetes.io/migrated-to'].all(key,
+        !(key in object.metadata.annotations) || object.metadata.annotations[key] == 'csi.colo.dev')
+      reason: Forbidden
+      message: the operator assigns no PersistentVolume to another provisioner
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -44,4 +58,3 @@ metadata:
 spec:
   policyName: colo-operator-persistent-volumes
   validationActions: [Deny]
-

@@ -67,7 +67,10 @@ internal sealed class VolumeTools(string socketPath, string key)
     public async Task MountAsync(LoopDevice device, string path, string filesystem, IEnumerable<string> options)
     {
         await RunAsync("mkdir", "-p", path);
-        await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend("defaults")), device.Path, path);
+
+        // The superblock of ext4 can ask for a kernel panic at the first error, and another node may have written it.
+        string defaults = filesystem == "ext4" ? "errors=remount-ro" : "defaults";
+        await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend(defaults)), device.Path, path);
     }
 
     public async Task BindDirectoryAsync(string source, string target, bool isReadOnly)

@@ -35,8 +35,13 @@ internal static class Pods
             new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed" },
             PageSize, token);
 
-    /// <summary>Kubernetes names the claim of an ephemeral volume after the pod and the volume.</summary>
+    /// <summary>
+    /// Kubernetes names the claim of an ephemeral volume after the pod and the volume. It accepts any text as a claim's name in a pod, so
+    /// names that no claim can have are left out.
+    /// </summary>
     public static IEnumerable<string> Claims(this Resource<Pod> pod) => pod.Value.Spec.Volumes
         .Select(v => v.ContainsKey("ephemeral") ? $"{pod.Key.Name}-{v["name"]}" : (string?)v["persistentVolumeClaim"]?["claimName"])
-        .OfType<string>();
+        .OfType<string>()
+        .Where(name => name.Length is > 0 and <= MaxClaimNameLength && char.IsAsciiLetterOrDigit(name[0])
+            && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.'));
 }

@@ -14,6 +14,8 @@ namespace Colo.Operator.Consumers;
 /// </summary>
 internal sealed class PodChecker(IKubernetes api, WorkQueue queue, OperatorOptions options, TimeProvider time)
 {
+    private const string MirrorAnnotation = "kubernetes.io/config.mirror";
+
     /// <summary>A node's next check waits this long after one that found no pod. An agent then causes at most five in a second.</summary>
     private static readonly TimeSpan PauseAfterRefusal = TimeSpan.FromMilliseconds(200);
 
@@ -80,7 +82,8 @@ internal sealed class PodChecker(IKubernetes api, WorkQueue queue, OperatorOptio
 
         await foreach (Resource<Pod> pod in pods.OnNodeAsync(node, claim.Namespace, token))
         {
-            if (pod.Claims().Contains(claim.Name))
+            // A kubelet can create a mirror pod in any namespace, so that proves nothing.
+            if (pod.Claims().Contains(claim.Name) && pod.Metadata.Annotations?.ContainsKey(MirrorAnnotation) != true)
             {
                 return PodCheck.Found;
             }
@@ -95,7 +98,9 @@ internal sealed class PodChecker(IKubernetes api, WorkQueue queue, OperatorOptio
         if (await persistentVolumes.FindAsync(new("", volume.Key.Name), token) is { Value: var persistent }
             && persistent.VolumeName() == volume.Key.Name)
         {
-            return persistent.Spec.ClaimRef is { NamespaceProperty.Length: > 0, Name.Length: > 0 } bound
+            // A released volume still names its deleted claim, whose name a new claim may have.
+            return persistent.Status?.Phase is not ("Released" or "Failed")
+                && persistent.Spec.ClaimRef is { NamespaceProperty.Length: > 0, Name.Length: > 0 } bound
                 ? new(bound.NamespaceProperty, bound.Name)
                 : null;
         }

@@ -298,6 +298,16 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
         await cluster.CreateAsync(PersistentVolumesPath, manifest);
         (await asOperator.RunAsync("label", "pv", name, "a=b")).Error.ShouldContain(Denied);
         (await asOperator.RunAsync("delete", "pv", name)).Error.ShouldContain(Denied);
+
+        async Task<string> CreateOursAsync(string annotations, string secret) => (await asOperator.RunWithInputAsync(
+            $$"""
+            {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "{{name}}-own", "annotations": { {{annotations}} } },
+             "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
+                      "csi": { {{secret}} "driver": "csi.colo.dev", "volumeHandle": "foreign"} } }
+            """,
+            "create", "--dry-run=server", "-f", "-")).Error;
+        (await CreateOursAsync("\"pv.kubernetes.io/provisioned-by\": \"other\"", "")).ShouldContain("another provisioner");
+        (await CreateOursAsync("", "\"nodeStageSecretRef\": {\"name\": \"a\", \"namespace\": \"b\"},")).ShouldContain("names a Secret");
     }
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
