@@ -20,6 +20,7 @@ public sealed class AgentCluster : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await api.InitializeAsync();
+        await api.Server.CreateAsync("/api/v1/namespaces", Namespace);
         await Node.StartKeeperAsync();
         await Node.StartToolsAsync();
         Cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
@@ -31,7 +32,7 @@ public sealed class AgentCluster : IAsyncLifetime
     public async ValueTask DisposeAsync()
     {
         await (@operator?.DisposeAsync() ?? ValueTask.CompletedTask);
-        await Cluster.DisposeAsync();
+        await (Cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
         await Node.DisposeAsync();
         await api.DisposeAsync();
     }
