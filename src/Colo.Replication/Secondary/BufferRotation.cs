@@ -12,24 +12,24 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
     private Task<CheckpointBuffers>? prepared;
     private Task dropping = Task.CompletedTask;
     private bool isClosed;
+    private volatile bool isRecordInDoubt;
+
+    /// <summary>The epoch that the next swap begins, with or without buffers.</summary>
+    public long NextEpoch => nextEpoch;
+
+    /// <summary>The last write of the record failed, so a restart may find the old or the new one.</summary>
+    public bool IsRecordInDoubt => isRecordInDoubt;
 
     /// <summary>Reads the epoch record and reopens its buffers. They are null if they are missing or the phase does not use them.</summary>
     public async ValueTask<(EpochRecord Record, CheckpointBuffers? Adopted)> OpenAsync()
     {
         EpochRecord record = await store.ReadAsync();
         nextEpoch = record.Epoch + 1;
-        bool counts = record.Phase is EpochPhase.Replicating or EpochPhase.Committing or EpochPhase.FillingOverOlder;
-        EpochOverlays? pair = await store.OpenAsync(counts ? record.Epoch : 0);
+        EpochOverlays? pair = await store.OpenAsync(record.HasBuffers ? record.Epoch : 0);
         CheckpointBuffers? adopted = pair is null ? null : await CheckpointBuffers.AdoptAsync(pair);
         if (adopted is not null)
         {
             RequireLength(adopted);
-        }
-
-        // Prepare only after the adoption has succeeded. Otherwise a background task would create files during the next attempt.
-        if (adopted is not null && record.Phase is EpochPhase.Replicating or EpochPhase.FillingOverOlder)
-        {
-            prepared = PrepareAsync(nextEpoch);
         }
 
         return (record, adopted);
@@ -41,13 +41,12 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         RequireOpen();
         if (prepared is null or { IsFaulted: true })
         {
-            // Retry, because deleting the previous buffers may have freed space.
-            prepared = PrepareAsync(nextEpoch);
+            Prepare();
         }
 
         try
         {
-            CheckpointBuffers fresh = await prepared;
+            CheckpointBuffers fresh = await prepared!;
             RequireLength(fresh);
             return fresh;
         }
@@ -68,9 +67,9 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
     }
 
-    /// <param name="taken">The new buffers that the record names. The caller owns them afterwards. Null keeps the current ones.</param>
-    /// <exception cref="ReplicationException">The record was not stored, and the error is latched. The next attempt uses the same buffers,
-    /// unless their files are gone.</exception>
+    /// <param name="taken">The new buffers that the record names, if any. The caller owns them afterwards.</param>
+    /// <exception cref="ReplicationException">The error is latched, and the record may be in doubt. The next attempt uses the same
+    /// buffers, unless their files are gone.</exception>
     public async ValueTask CommitAsync(EpochRecord record, CheckpointBuffers? taken)
     {
         RequireOpen();
@@ -87,13 +86,19 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
+            isRecordInDoubt = true;
             throw Failed($"epoch {record.Epoch} ({record.Phase}) cannot be recorded: {e.Message}", e);
         }
 
-        if (taken is not null)
+        isRecordInDoubt = false;
+        if (record.Epoch == nextEpoch)
         {
-            prepared = null;
-            nextEpoch = taken.Pair.Epoch + 1;
+            if (taken is null && prepared is not null)
+            {
+                dropping = DropUnusedAsync(dropping, prepared);
+            }
+
+            (prepared, nextEpoch) = (null, nextEpoch + 1);
         }
     }
 
@@ -112,17 +117,17 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
 
     public void Drop(CheckpointBuffers? old)
     {
-        if (old is not null)
+        if (old is not null && !isClosed)
         {
             dropping = DropAsync(dropping, old);
         }
     }
 
-    public void DropAndPrepare(CheckpointBuffers? old, long epoch)
+    /// <summary>Starts to create the next buffers. A failure has no effect until they are taken.</summary>
+    public void Prepare()
     {
-        Drop(old);
-        nextEpoch = epoch;
-        prepared = PrepareAsync(epoch);
+        (long epoch, Task dropped) = (nextEpoch, dropping);
+        prepared = Task.Run(() => PrepareAsync(epoch, dropped));
     }
 
     /// <summary>Closes what is open; the files stay for the next process to adopt or remove.</summary>
@@ -160,8 +165,26 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         await buffers.Active.DisposeAsync();
     }
 
-    private Task<CheckpointBuffers> PrepareAsync(long epoch) =>
-        Task.Run(async () => CheckpointBuffers.Fresh(await store.PrepareAsync(epoch)));
+    private async Task<CheckpointBuffers> PrepareAsync(long epoch, Task dropped)
+    {
+        bool isDropping = !dropped.IsCompleted;
+        try
+        {
+            return CheckpointBuffers.Fresh(await store.PrepareAsync(epoch));
+        }
+        catch (IOException) when (isDropping)
+        {
+            // The old buffers may fill the medium. The first attempt does not wait for them, because large files are deleted slowly.
+            await dropped.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return CheckpointBuffers.Fresh(await store.PrepareAsync(epoch));
+        }
+    }
+
+    private async Task DropUnusedAsync(Task before, Task<CheckpointBuffers> unused)
+    {
+        await ((Task)unused).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await (unused.IsCompletedSuccessfully ? DropAsync(before, await unused) : before);
+    }
 
     private async Task DropAsync(Task before, CheckpointBuffers old)
     {

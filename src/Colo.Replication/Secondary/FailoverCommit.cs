@@ -8,9 +8,9 @@ namespace Colo.Replication;
 /// </summary>
 /// <remarks>
 /// A guest write to a buffered grain goes to the active disk and through to the secondary disk, wherever the commit is. If the
-/// write-through fails, the commit fails but the guest's write does not. Write-through then stops until the retry. Writes to other grains
-/// go to the secondary disk only. A power loss destroys the buffers and leaves an inconsistent disk, so flushes must wait for
-/// <see cref="Completion"/>.
+/// write-through fails, the commit fails but the guest's write does not. Write-through then stops until the retry, unless the end of the
+/// commit may be recorded. Writes to other grains go to the secondary disk only. A power loss destroys the buffers and leaves an
+/// inconsistent disk, so flushes must wait for <see cref="Completion"/>.
 /// </remarks>
 internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffers, ActiveDisk view, ErrorLatch errors)
 {
@@ -19,6 +19,9 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>Keeps the commit and guest writes out of each other's ranges.</summary>
     private readonly RangeLock inFlight = new();
     private volatile bool failed;
+
+    /// <summary>A restart may find the record Done and drop the buffers. So a guest write succeeds only if the disk has it.</summary>
+    private volatile bool mayBeDone;
     private volatile TaskCompletionSource<BlockStatus> completion = Pending();
 
     /// <summary>The result of a flush during the commit. Ok means that every completed write is durable on the secondary disk.</summary>
@@ -54,6 +57,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
             return false;
         }
 
+        mayBeDone = true;
         try
         {
             await rotation.CommitAsync(new EpochRecord(epoch, EpochPhase.Done), taken: null);
@@ -83,7 +87,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
                 status = await view.WriteAsync(buffers, piece, data, flags | RequestFlags.ForceUnitAccess, zeroes);
             }
 
-            if (status == BlockStatus.Ok && !(isBuffered && failed))
+            if (status == BlockStatus.Ok && (mayBeDone || !(isBuffered && failed)))
             {
                 status = zeroes
                     ? await ZeroFallback.WriteZeroesAsync(disk, piece, flags & ~RequestFlags.FastOnly)
@@ -91,7 +95,7 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
                 if (isBuffered && status != BlockStatus.Ok)
                 {
                     Fail(status, $"a write at {piece} during the commit into the secondary disk: {status}");
-                    status = BlockStatus.Ok;
+                    status = mayBeDone ? status : BlockStatus.Ok;
                 }
             }
 

@@ -4,16 +4,16 @@ namespace Colo.Replication;
 
 public enum EpochPhase
 {
-    /// <summary>No epoch was recorded. The buffers hold nothing.</summary>
+    /// <summary>No epoch was recorded. There are no buffers.</summary>
     None,
 
-    /// <summary>A resync is running. The buffers hold nothing.</summary>
+    /// <summary>A resync is running. There are no buffers.</summary>
     Filling,
 
     /// <summary>A resync is running. The buffers preserve the content from before it.</summary>
     FillingOverOlder,
 
-    /// <summary>The disk is complete, but there is no last checkpoint. The volume keeps none, or the buffers were lost.</summary>
+    /// <summary>The disk is complete, but there are no buffers. The volume keeps no checkpoints, or the last one was lost.</summary>
     Viewless,
 
     /// <summary>Active over hidden over secondary disk is the last checkpoint.</summary>
@@ -31,6 +31,8 @@ public enum EpochPhase
 public sealed record EpochRecord(long Epoch, EpochPhase Phase)
 {
     public static EpochRecord None { get; } = new(0, EpochPhase.None);
+
+    public bool HasBuffers => Phase is EpochPhase.FillingOverOlder or EpochPhase.Replicating or EpochPhase.Committing;
 }
 
 /// <summary>The hidden and active disk of one epoch. Both start empty and have the secondary disk's length.</summary>
@@ -52,7 +54,7 @@ public interface IEpochStore
 
     /// <summary>
     /// Stores the record. It must be quick (a rename), because writes are paused. The record must survive SIGKILL. It need not survive a
-    /// power loss, because the pair does not.
+    /// power loss, because the pair does not. After a failure the store has the old or the new record.
     /// </summary>
     /// <exception cref="FileNotFoundException">The pair that the record names is gone. Nothing was stored.</exception>
     ValueTask CommitAsync(EpochRecord record);

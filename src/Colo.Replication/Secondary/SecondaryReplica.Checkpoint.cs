@@ -2,10 +2,11 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
-    private readonly SemaphoreSlim dropping = new(1);
+    /// <summary>Serializes the writes of the epoch record by requests. Every other writer has drained the gate.</summary>
+    private readonly SemaphoreSlim recording = new(1);
 
     /// <summary>The open epoch; 0 before the first start.</summary>
-    public long Epoch => buffers?.Pair.Epoch ?? 0;
+    public long Epoch { get; private set; }
 
     /// <summary>
     /// The buffers over the disk give the last checkpoint, or during a resync the content from before it. If false, nothing is copied
@@ -14,7 +15,7 @@ public sealed partial class SecondaryReplica
     public bool HoldsCheckpoint { get; private set; }
 
     /// <summary>
-    /// True if the secondary preserves the last checkpoint by copy-before-write. If false, the buffers stay empty and only LatestWrite is
+    /// True if the secondary preserves the last checkpoint by copy-before-write. If false, there are no buffers and only LatestWrite is
     /// possible. A resync preserves the older content either way. A change applies at the next checkpoint or start.
     /// </summary>
     public bool KeepsCheckpoint { get; set; }
@@ -94,9 +95,11 @@ public sealed partial class SecondaryReplica
         LatchedError? before = errors.First;
         try
         {
+            bool endsResync = IsPartlyResynced;
+
             // This must precede the swap, which drops the older content.
             await CompleteResyncAsync();
-            await SwapAsync(await rotation.TakeAsync(), PhaseInSync);
+            await SwapAsync(PhaseInSync, endsResync);
         }
         catch (ReplicationException e) when (e.Fault != ReplicationFault.CheckpointFailed)
         {
@@ -108,23 +111,43 @@ public sealed partial class SecondaryReplica
         return closed;
     }
 
-    /// <summary>Switches to new buffers. The cost does not depend on what the old ones hold.</summary>
-    private async ValueTask SwapAsync(CheckpointBuffers fresh, EpochPhase phase)
+    /// <summary>Begins the next epoch. The cost does not depend on what the old buffers hold.</summary>
+    /// <remarks>A resync never fails for lack of buffers. It keeps no older content then, or ends without a checkpoint.</remarks>
+    private async ValueTask SwapAsync(EpochPhase phase, bool endsResync = false)
     {
         gate.Hold();
         try
         {
             await gate.DrainAsync();
-            await rotation.CommitAsync(new EpochRecord(fresh.Pair.Epoch, phase), fresh);
-            CheckpointBuffers? old = buffers;
-            buffers = fresh;
-            isResyncTarget = phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;
-            HoldsCheckpoint = phase is EpochPhase.Replicating or EpochPhase.FillingOverOlder;
-            ForgetForwardFailure();
-            ranOutOfSpace = false;
-            serving = Serving.Replicating;
-            old?.Ended.TrySetResult();
-            rotation.DropAndPrepare(old, fresh.Pair.Epoch + 1);
+            if (!HoldsCheckpoint)
+            {
+                // The buffers of a dropped checkpoint may take the space that the new ones need.
+                DropBuffers();
+            }
+
+            EpochRecord record = new(rotation.NextEpoch, phase);
+            CheckpointBuffers? fresh = null;
+            try
+            {
+                fresh = record.HasBuffers ? await rotation.TakeAsync() : null;
+            }
+            catch (ReplicationException e) when (e.Fault == ReplicationFault.Failed && (endsResync || phase == EpochPhase.FillingOverOlder))
+            {
+                record = record with { Phase = endsResync ? EpochPhase.Viewless : EpochPhase.Filling };
+            }
+
+            try
+            {
+                await rotation.CommitAsync(record, fresh);
+            }
+            catch (ReplicationException) when (serving == Serving.Replicating)
+            {
+                // A restart must not find the checkpoint that is rejected here.
+                await TryConfirmRecordAsync();
+                throw;
+            }
+
+            BeginEpoch(record, fresh);
         }
         finally
         {
@@ -132,40 +155,82 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>
-    /// Drops the last checkpoint, or the content from before a resync, and records that before anything more is overwritten. The caller is
-    /// inside the gate, which excludes every other change of the epoch record.
-    /// </summary>
-    private async ValueTask<bool> TryDropCheckpointAsync()
+    private void BeginEpoch(EpochRecord record, CheckpointBuffers? fresh)
     {
-        await dropping.WaitAsync(CancellationToken.None);
+        DropBuffers();
+        (buffers, Epoch, HoldsCheckpoint) = (fresh, record.Epoch, record.HasBuffers);
+        isResyncTarget = record.Phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;
+        ForgetForwardFailure();
+        ranOutOfSpace = false;
+        serving = Serving.Replicating;
+        if (KeepsCheckpoint)
+        {
+            rotation.Prepare();
+        }
+    }
+
+    /// <summary>The caller has drained the gate.</summary>
+    private void DropBuffers()
+    {
+        CheckpointBuffers? old = buffers;
+        buffers = null;
+        old?.Ended.TrySetResult();
+        rotation.Drop(old);
+    }
+
+    /// <summary>
+    /// Stores the current record again if a failed write has left it in doubt. After false, nothing may be written, because a restart
+    /// could take the wrong buffers for the last checkpoint.
+    /// </summary>
+    private async ValueTask<bool> TryConfirmRecordAsync()
+    {
+        await recording.WaitAsync(CancellationToken.None);
         try
         {
-            if (!HoldsCheckpoint)
-            {
-                return true;
-            }
-
-            if (!await rotation.TryCommitAsync(new EpochRecord(Epoch, isResyncTarget ? EpochPhase.Filling : EpochPhase.Viewless)))
-            {
-                return false;
-            }
-
-            HoldsCheckpoint = false;
-            if (isResyncTarget)
-            {
-                ranOutOfSpace = true;
-            }
-            else
-            {
-                observer.CheckpointWanted(CheckpointReason.BufferFull);
-            }
-
-            return true;
+            return !rotation.IsRecordInDoubt || await rotation.TryCommitAsync(CurrentRecord(HoldsCheckpoint));
         }
         finally
         {
-            dropping.Release();
+            recording.Release();
         }
     }
+
+    /// <summary>
+    /// Drops the last checkpoint, or the content from before a resync, and records that before anything more is overwritten. Other
+    /// requests may still use the buffers, so the next swap deletes them.
+    /// </summary>
+    /// <param name="isLost">The checkpoint is unusable, even if that cannot be recorded.</param>
+    private async ValueTask<bool> TryDropCheckpointAsync(bool isLost = false)
+    {
+        await recording.WaitAsync(CancellationToken.None);
+        try
+        {
+            bool isRecorded = (!HoldsCheckpoint && !rotation.IsRecordInDoubt)
+                || await rotation.TryCommitAsync(CurrentRecord(hasBuffers: false));
+            if (HoldsCheckpoint && (isRecorded || isLost))
+            {
+                HoldsCheckpoint = false;
+                if (isResyncTarget)
+                {
+                    ranOutOfSpace = true;
+                }
+                else
+                {
+                    observer.CheckpointWanted(CheckpointReason.BufferFull);
+                }
+            }
+
+            return isRecorded;
+        }
+        finally
+        {
+            recording.Release();
+        }
+    }
+
+    private EpochRecord CurrentRecord(bool hasBuffers) => new(
+        Epoch,
+        isResyncTarget
+            ? hasBuffers ? EpochPhase.FillingOverOlder : EpochPhase.Filling
+            : hasBuffers ? EpochPhase.Replicating : EpochPhase.Viewless);
 }

@@ -80,10 +80,7 @@ public sealed partial class SecondaryReplica
             && (await buffers!.Hidden.FlushAsync() != BlockStatus.Ok || await buffers.Active.FlushAsync() != BlockStatus.Ok))
         {
             errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
-            await TryDropCheckpointAsync();
-
-            // The checkpoint is unusable even if its loss could not be stored.
-            HoldsCheckpoint = false;
+            await TryDropCheckpointAsync(isLost: true);
         }
     }
 
@@ -228,13 +225,10 @@ public sealed partial class SecondaryReplica
     /// <summary>Switches to serving the secondary disk only. The caller holds the gate.</summary>
     private void Promote(ReplicationState next)
     {
-        CheckpointBuffers? old = buffers;
         serving = Serving.Promoted;
-        HoldsCheckpoint = false;
-        buffers = null;
+        (Epoch, HoldsCheckpoint) = (0, false);
         failoverCommit = null;
-        old?.Ended.TrySetResult();
-        rotation.Drop(old);
+        DropBuffers();
         Enter(next);
     }
 }

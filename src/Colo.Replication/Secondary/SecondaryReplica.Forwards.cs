@@ -34,7 +34,7 @@ public sealed partial class SecondaryReplica
             return WriteSlowAsync(target, entered: false, zeroes: false, range, source, flags);
         }
 
-        if (!Accepts(target) || NeedsCopy(range) || awaitsAnnouncement)
+        if (!Accepts(target) || NeedsCopy(range) || awaitsAnnouncement || rotation.IsRecordInDoubt)
         {
             return WriteSlowAsync(target, entered: true, zeroes: false, range, source, flags);
         }
@@ -114,7 +114,9 @@ public sealed partial class SecondaryReplica
         BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range) : BlockStatus.Ok;
         if (copied == BlockStatus.Ok)
         {
-            return copied;
+            return !rotation.IsRecordInDoubt || await TryConfirmRecordAsync()
+                ? BlockStatus.Ok
+                : ForwardFailed(ReplicationError.Backup, BlockStatus.IoError, $"cannot store the epoch record before a write at {range}");
         }
 
         if (!Accepts(target))

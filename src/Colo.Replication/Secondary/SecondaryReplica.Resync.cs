@@ -58,12 +58,12 @@ public sealed partial class SecondaryReplica
             {
                 // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
                 // resync runs without the older content.
-                await SwapAsync(await rotation.TakeAsync(), announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
+                await SwapAsync(announcement.IsEqual ? EpochPhase.Viewless : EpochPhase.Filling);
             }
             else if (!isResyncTarget && !announcement.IsEqual)
             {
                 // This copy could not read from the record that it is out of date, so it was not reset.
-                await SwapAsync(await rotation.TakeAsync(), mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
+                await SwapAsync(mayKeepOlder ? EpochPhase.FillingOverOlder : EpochPhase.Filling);
             }
         }
         finally

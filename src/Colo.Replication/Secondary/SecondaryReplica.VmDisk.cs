@@ -134,6 +134,12 @@ public sealed partial class SecondaryReplica
                     return BlockStatus.Shutdown;
                 }
 
+                if (replica.rotation.IsRecordInDoubt && !await replica.TryConfirmRecordAsync())
+                {
+                    replica.gate.Exit();
+                    return BlockStatus.IoError;
+                }
+
                 long needed = SpaceFor(buffers.Active, range, zeroes);
                 bool isReserved = buffers.TryReserve(needed, replica.policy.LimitBytes);
                 if (isReserved || await HoldsDataAsync(buffers.Active, range))

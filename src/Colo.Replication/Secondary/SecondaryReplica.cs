@@ -111,8 +111,6 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 return;
             }
 
-            CheckpointBuffers fresh = await rotation.TakeAsync();
-            await rotation.RequireEmptiableAsync(fresh);
             LatchedError? before = errors.First;
             // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
             EpochPhase phase = (IsConsistent, filling || IsPartlyResynced) switch
@@ -122,7 +120,12 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 (false, true) => EpochPhase.Filling,
                 (false, false) => PhaseInSync,
             };
-            await SwapAsync(fresh, phase);
+            if (phase == EpochPhase.Replicating)
+            {
+                await rotation.RequireEmptiableAsync(await rotation.TakeAsync());
+            }
+
+            await SwapAsync(phase);
             ExpectAnnouncement();
             errors.ClearIf(before);
             Enter(next);
@@ -158,23 +161,27 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     private async ValueTask AdoptAsync()
     {
         (EpochRecord record, CheckpointBuffers? adopted) = await rotation.OpenAsync();
-        buffers = adopted;
         endedUnder = terms.Seen;
         ExpectAnnouncement();
         switch (record.Phase)
         {
             case EpochPhase.Replicating or EpochPhase.FillingOverOlder when adopted is not null:
-                (HoldsCheckpoint, isResyncTarget) = (true, record.Phase == EpochPhase.FillingOverOlder);
-                serving = Serving.Replicating;
+                BeginEpoch(record, adopted);
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Replicating or EpochPhase.Viewless:
-                // The buffers were lost with the machine. The disk still holds every flushed write.
-                await SwapAsync(await rotation.TakeAsync(), EpochPhase.Viewless);
+                // Without buffers the disk still holds every flushed write.
+                EpochRecord viewless = record with { Phase = EpochPhase.Viewless };
+                if (record != viewless)
+                {
+                    await rotation.CommitAsync(viewless, taken: null);
+                }
+
+                BeginEpoch(viewless, fresh: null);
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Committing when adopted is not null:
-                HoldsCheckpoint = true;
+                (buffers, Epoch, HoldsCheckpoint) = (adopted, record.Epoch, true);
                 BeginCommit(adopted);
                 break;
             case EpochPhase.Committing:

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Testing;
+using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -127,6 +128,32 @@ public sealed class BufferTests
         // The next checkpoint needs no free space, and is valid again.
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
         await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0x33, "4M", "1M");
+    }
+
+    [Fact]
+    public async Task A_buffer_that_fills_the_tmpfs_does_not_block_the_next_checkpoint()
+    {
+        await using SmallMemory memory = await SmallMemory.MountAsync();
+        await using AgentPair pair = await StartAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
+        string uid = await pair.CreateAsync("crowded", RecoveryPoint.LastCheckpoint, bufferBytes: SmallMemory.SizeBytes / 2);
+        CheckpointRequest checkpoint = new() { Volume = Ref(uid, 1) };
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "8M");
+        await pair.A.Client.CheckpointAsync(checkpoint);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x22, "0", "4M");
+
+        // Use up the buffers that were created in advance. The checkpoint that finds them gone fails.
+        string next = $"active-{(await pair.B.StatusAsync(uid)).Epoch + 1}.qcow2";
+        string[] Unused() => Directory.GetFiles(memory.Path, next, SearchOption.AllDirectories);
+        await Eventually.TrueAsync(() => Unused().Length == 1, "the next buffers exist");
+        File.Delete(Unused()[0]);
+        await Should.ThrowAsync<RpcException>(async () => await pair.A.Client.CheckpointAsync(checkpoint));
+        await memory.FillAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "4M", "4M");
+        (await pair.B.StatusAsync(uid)).HoldsCheckpoint.ShouldBeFalse();
+
+        await pair.A.Client.CheckpointAsync(checkpoint);
+
+        await Guest.ExpectAsync(pair.B.VmViewUri(uid), 0x33, "4M", "4M");
     }
 
     /// <summary>A tmpfs of its own.</summary>

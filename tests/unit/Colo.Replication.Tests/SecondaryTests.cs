@@ -72,7 +72,7 @@ public sealed class SecondaryTests
         await using Pair pair = await OpenAsync();
         await pair.Secondary.StartAsync(One, filling: true);
         await pair.Secondary.OpenTarget(One).WriteAsync(0, 4096, 0x22);
-        pair.Epochs.Hidden.AllocatedBytes.ShouldBe(0);
+        pair.Secondary.BufferedBytes.ShouldBe(0);
         (await pair.Secondary.SecondaryVmDisk.ReadAsync(0, new byte[4096].AsMemory())).ShouldBe(BlockStatus.Shutdown);
         foreach (RecoveryPoint point in Enum.GetValues<RecoveryPoint>())
         {

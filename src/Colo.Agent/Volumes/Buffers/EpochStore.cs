@@ -16,8 +16,9 @@ public sealed class EpochStore : IBufferStore
 {
     private const string RecordName = "epoch";
     private const string RecordKind = "epoch";
+    private const string UnfinishedSuffix = ".new";
 
-    /// <summary>The record has preallocated slots. A checkpoint is what frees space, so it must not need any.</summary>
+    /// <summary>The record has preallocated slots, so that a checkpoint can be dropped on a full medium.</summary>
     private const int SlotBytes = 512;
 
     private readonly string directory;
@@ -85,14 +86,16 @@ public sealed class EpochStore : IBufferStore
     private async Task<EpochOverlays> MakePairAsync(long epoch)
     {
         Directories.Create(directory);
-        Qcow2Image hidden = Create(HiddenPath(epoch), new(diskPath, "raw"));
+        Qcow2Image? hidden = null;
         try
         {
+            hidden = Create(HiddenPath(epoch), new(diskPath, "raw"));
             return new(epoch, hidden, Create(ActivePath(epoch), new(Path.GetFileName(HiddenPath(epoch)), "qcow2")));
         }
         catch
         {
-            await hidden.DisposeAsync();
+            await (hidden?.DisposeAsync() ?? ValueTask.CompletedTask);
+            Remove(epoch);
             throw;
         }
     }
@@ -102,7 +105,7 @@ public sealed class EpochStore : IBufferStore
 
     private void Commit(EpochRecord record)
     {
-        if (record.Epoch != recorded)
+        if (record.HasBuffers && record.Epoch != recorded)
         {
             RequireOurs(HiddenPath(record.Epoch));
             RequireOurs(ActivePath(record.Epoch));
@@ -120,11 +123,7 @@ public sealed class EpochStore : IBufferStore
     {
         await pair.Active.DisposeAsync();
         await pair.Hidden.DisposeAsync();
-        foreach (string path in new[] { ActivePath(pair.Epoch), HiddenPath(pair.Epoch) })
-        {
-            File.Delete(path);
-            identities.TryRemove(path, out _);
-        }
+        Remove(pair.Epoch);
     }
 
     public void Clear()
@@ -164,7 +163,7 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Renames the image when it is complete, so that qemu-img can read every *.qcow2 after any crash.</summary>
     private Qcow2Image Create(string path, Qcow2Backing backing)
     {
-        string unfinished = path + ".new";
+        string unfinished = path + UnfinishedSuffix;
         Qcow2Image image = Translate(() => Qcow2Image.Create(ImageFile.Create(unfinished), lengthBytes, backing));
         identities[path] = FileIdentity.Of(unfinished).Name;
         File.Move(unfinished, path, overwrite: true);
@@ -206,6 +205,16 @@ public sealed class EpochStore : IBufferStore
                 error == StateFileError.Io ? cause
                     : $"is not a valid buffer: {cause}. Prepare with a higher term creates new buffers. Or rebuild the replica",
                 e);
+        }
+    }
+
+    private void Remove(long epoch)
+    {
+        foreach (string path in new[] { ActivePath(epoch), HiddenPath(epoch) })
+        {
+            File.Delete(path);
+            File.Delete(path + UnfinishedSuffix);
+            identities.TryRemove(path, out _);
         }
     }
 

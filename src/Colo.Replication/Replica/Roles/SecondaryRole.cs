@@ -177,6 +177,9 @@ public sealed class SecondaryRole
             {
                 case EpochPhase.Done:
                 case EpochPhase.None or EpochPhase.Replicating when latest:
+
+                // The copy was started for a resync that never began.
+                case EpochPhase.Filling when latest && lineage.Record is { Current.IsNone: false, Target.IsNone: true }:
                     await StorePromotedAsync(metadata);
                     epochs.Clear();
                     await environment.PromotedAsync(spec, disk);

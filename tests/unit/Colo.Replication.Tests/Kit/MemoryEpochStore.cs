@@ -13,12 +13,29 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
 
     public bool FailsToCommit { get; set; }
 
+    /// <summary>Decides the result of each commit. It returns whether the record is stored and whether the call fails.</summary>
+    public Func<EpochRecord, (bool IsStored, bool Fails)>? CommitResult { get; set; }
+
+    /// <summary>The medium has no room for a new pair while another pair holds data.</summary>
+    public bool IsFilledByAnyData { get; set; }
+
     /// <summary>Simulates that the files of this epoch were deleted.</summary>
     public long? Lost { get; set; }
 
     public Action<MemoryOverlay, MemoryOverlay>? OnPrepared { get; set; }
 
     public Func<Task>? CommitGate { get; set; }
+
+    public int PairCount
+    {
+        get
+        {
+            lock (pairs)
+            {
+                return pairs.Count;
+            }
+        }
+    }
 
     public int Discarded { get; private set; }
 
@@ -71,7 +88,7 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
 
     public ValueTask<EpochOverlays> PrepareAsync(long epoch)
     {
-        if (FailsToPrepare)
+        if (FailsToPrepare || (IsFilledByAnyData && HoldsData()))
         {
             throw new IOException("no space for buffers");
         }
@@ -100,7 +117,12 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
             throw new FileNotFoundException("a buffer is gone");
         }
 
-        Record = FailsToCommit ? throw new IOException("the epoch cannot be recorded") : record;
+        (bool isStored, bool fails) = CommitResult?.Invoke(record) ?? (!FailsToCommit, FailsToCommit);
+        Record = isStored ? record : Record;
+        if (fails)
+        {
+            throw new IOException("the epoch cannot be recorded");
+        }
     }
 
     public async ValueTask DiscardAsync(EpochOverlays pair)
@@ -111,6 +133,14 @@ public sealed class MemoryEpochStore(long lengthBytes, int grainBytes = 4096) : 
         {
             pairs.Remove(pair.Epoch);
             Discarded++;
+        }
+    }
+
+    private bool HoldsData()
+    {
+        lock (pairs)
+        {
+            return pairs.Values.Any(pair => pair.Hidden.AllocatedBytes > 0);
         }
     }
 }
