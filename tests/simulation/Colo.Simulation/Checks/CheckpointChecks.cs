@@ -96,6 +96,11 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     public async Task LookAsync(Machine machine, SecondaryReplica replica, int firstSector, int count)
     {
         long epoch = replica.Epoch;
+        if (replica.HoldsCheckpoint && machine.Buffers.Record.Epoch == epoch + 1 && !world.IsDeadAgent(machine))
+        {
+            world.Violated(new("7 the view is the last checkpoint", $"{machine.Node}, epoch {epoch}: a restart opens the next buffers"));
+        }
+
         byte[] buffer = new byte[count * Medium.SectorBytes];
         if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint)
             || checkpoint.Epoch != epoch

@@ -53,6 +53,12 @@ internal enum FaultKind
     FlushesFail,
     DiskFull,
     BuffersFull,
+
+    /// <summary>The medium of the buffers has less room than their limit. It stays so after the faults have ended.</summary>
+    BuffersScarce,
+
+    /// <summary>Every second write of the secondary's epoch record fails, but takes effect.</summary>
+    EpochRecordFails,
     DiskSlow,
     DiskHangs,
 

@@ -74,7 +74,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
         Unhang(machine);
-        machine.Buffers.IsFull = false;
+        (machine.Buffers.IsFull, machine.Buffers.RecordFails) = (false, false);
         if (machine.Process is { IsPaused: true } process)
         {
             process.Continue();
@@ -308,6 +308,13 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.BuffersFull:
                 machine.Buffers.IsFull = true;
                 return () => machine.Buffers.IsFull = false;
+            case FaultKind.BuffersScarce when world.Arbiter.Record is { Secondary.Length: > 0 } scarce:
+                world.Machine(scarce.Secondary).Buffers.RoomGrains = BufferMemory.ScarceGrains;
+                return Nothing;
+            case FaultKind.EpochRecordFails when world.Arbiter.Record is { Secondary.Length: > 0 } failing:
+                BufferMemory buffers = world.Machine(failing.Secondary).Buffers;
+                buffers.RecordFails = true;
+                return () => buffers.RecordFails = false;
             case FaultKind.DiskSlow:
                 disk.Slowness = fault.Chance * TimeSpan.FromMilliseconds(700);
                 return () => disk.Slowness = TimeSpan.Zero;

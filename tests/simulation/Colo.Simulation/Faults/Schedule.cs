@@ -20,7 +20,7 @@ internal static class Schedule
         FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
-        FaultKind.ResyncOutlastsLog, FaultKind.LineageFails,
+        FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -94,6 +94,8 @@ internal static class Schedule
         Add("edits", 0.2, FaultKind.RecordEdited, length, (0, 0));
         Add("long resyncs", 0.1, FaultKind.ResyncOutlastsLog, length * 0.3, (30, 32));
         Add("failed lineages", 0.15, FaultKind.LineageFails, length * 0.4, (1, 45));
+        Add("scarce buffers", 0.2, FaultKind.BuffersScarce, length * 0.5, (0, 0));
+        Add("failed epoch records", 0.2, FaultKind.EpochRecordFails, length * 0.7, (2, 20));
         return faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

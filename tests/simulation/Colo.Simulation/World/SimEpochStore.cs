@@ -18,6 +18,12 @@ internal sealed class OverlayFile
 /// <summary>A machine's checkpoint buffers, and the record that names the current pair.</summary>
 internal sealed class BufferMemory
 {
+    /// <summary>The space of an empty pair.</summary>
+    public const int PairGrains = 4;
+
+    /// <summary>Enough for a few pairs, but not for the guest's writes between two checkpoints.</summary>
+    public const int ScarceGrains = 32;
+
     public SortedDictionary<long, (OverlayFile Hidden, OverlayFile Active)> Pairs { get; } = [];
 
     public EpochRecord Record { get; set; } = EpochRecord.None;
@@ -30,8 +36,19 @@ internal sealed class BufferMemory
     /// <summary>The tmpfs is full.</summary>
     public bool IsFull { get; set; }
 
+    /// <summary>The space that all pairs share. Null if there is enough.</summary>
+    public int? RoomGrains { get; set; }
+
+    /// <summary>See <see cref="Faults.FaultKind.EpochRecordFails"/>.</summary>
+    public bool RecordFails { get; set; }
+
+    public bool HasLastWriteFailed { get; set; }
+
     /// <summary>The checksum of the record is wrong.</summary>
     public bool IsRotten { get; set; }
+
+    public bool HasRoomFor(int grains) => !IsFull
+        && (RoomGrains is not { } room || grains + Pairs.Values.Sum(p => PairGrains + p.Hidden.DataGrains + p.Active.DataGrains) <= room);
 
     public void LosePower() => Pairs.Clear();
 
@@ -66,7 +83,7 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
     public async ValueTask<EpochOverlays> PrepareAsync(long epoch)
     {
         await process.Time.DelayAsync(TimeSpan.FromMicroseconds(200 + dice.Below(2000)));
-        if (memory.IsFull)
+        if (!memory.HasRoomFor(BufferMemory.PairGrains))
         {
             throw new IOException("no space left for fresh buffers");
         }
@@ -84,7 +101,10 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
         }
 
         (memory.Record, memory.RecordBoot, memory.RecordDisk) = (record, boot, disk);
-        return ValueTask.CompletedTask;
+        memory.HasLastWriteFailed = memory.RecordFails && !memory.HasLastWriteFailed;
+        return memory.HasLastWriteFailed
+            ? throw new StateFileException(StateFileError.Io, "epoch", "cannot be synced")
+            : ValueTask.CompletedTask;
     }
 
     public async ValueTask DiscardAsync(EpochOverlays pair)
@@ -189,7 +209,7 @@ internal sealed class SimOverlay(SimProcess process, OverlayFile file, BufferMem
 
     private BlockStatus Put(long offset, ReadOnlySpan<byte> content, bool isZero = false)
     {
-        if (memory.IsFull)
+        if (!memory.HasRoomFor(isZero ? 0 : content.Length / Grain))
         {
             return BlockStatus.NoSpace;
         }
