@@ -199,12 +199,17 @@ public sealed partial class SecondaryReplica
     /// Drops the last checkpoint, or the content from before a resync, and records that before anything more is overwritten. Other
     /// requests may still use the buffers, so the next swap deletes them.
     /// </summary>
-    /// <param name="isLost">The checkpoint is unusable, even if that cannot be recorded.</param>
+    /// <param name="isLost">The checkpoint is unusable, even if a failover expects it or the drop cannot be recorded.</param>
     private async ValueTask<bool> TryDropCheckpointAsync(bool isLost = false)
     {
         await recording.WaitAsync(CancellationToken.None);
         try
         {
+            if (HoldsCheckpoint && ExpectsFailover && !isLost)
+            {
+                return false;
+            }
+
             bool isRecorded = (!HoldsCheckpoint && !rotation.IsRecordInDoubt)
                 || await rotation.TryCommitAsync(CurrentRecord(hasBuffers: false));
             if (HoldsCheckpoint && (isRecorded || isLost))

@@ -59,7 +59,10 @@ public sealed partial class SecondaryReplica
     /// <summary>Prepares a failover to LastCheckpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
     public async Task CheckBuffersAsync()
     {
+        // A drop that has begun ends first, so that the caller sees it. No other one begins afterwards.
+        await recording.WaitAsync(CancellationToken.None);
         (checkedEpoch, checkedAt) = (Epoch, time.GetTimestamp());
+        recording.Release();
         await gate.EnterAsync();
         try
         {

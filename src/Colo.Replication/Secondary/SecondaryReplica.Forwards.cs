@@ -135,7 +135,7 @@ public sealed partial class SecondaryReplica
         // A resync matters more than the older content, and its write repairs an unreadable sector. No write can wait for a checkpoint
         // to free space, because the checkpoint waits for the write.
         bool mayDrop = isResyncTarget || copied != BlockStatus.Overflow || !DetachesWhenFull;
-        return mayDrop && !ExpectsFailover && await TryDropCheckpointAsync()
+        return mayDrop && await TryDropCheckpointAsync()
             ? BlockStatus.Ok
             : ForwardFailed(
                 ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({BufferedBytes} bytes): no space for {range}");

@@ -143,4 +143,27 @@ public sealed class FailingBufferTests
         pair.SecondaryDisk.Fault = (op, _) => op == "write" ? BlockStatus.IoError : BlockStatus.Ok;
         await pair.Secondary.PromotedDisk.WriteAsync(4096, 4096, 0x33, BlockStatus.IoError);
     }
+
+    [Fact]
+    public async Task The_check_before_a_failover_sees_a_drop_that_is_being_recorded()
+    {
+        await using Pair pair = await RunningAsync(fill: 0x01);
+        TaskCompletionSource recording = new(), recorded = new();
+        pair.Epochs.Hidden.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        pair.Epochs.CommitGate = () => recording.TrySetResult() ? recorded.Task : Task.CompletedTask;
+        Task write = pair.Secondary.OpenTarget(One).WriteAsync(0, 4096, 0x22);
+        await recording.Task;
+
+        Task<string?> check = CheckAsync();
+        recorded.SetResult();
+
+        await write;
+        (await check).ShouldNotBeNull();
+
+        async Task<string?> CheckAsync()
+        {
+            await pair.Secondary.CheckBuffersAsync();
+            return pair.Secondary.PromotionRefusal(RecoveryPoint.LastCheckpoint);
+        }
+    }
 }
