@@ -59,7 +59,9 @@ public sealed partial class SecondaryReplica
                     _ => BlockStatus.Shutdown,
                 };
                 replica.gate.Exit();
-                return await WhenDurableAsync(status, flags, commit);
+                return await HasCommitMadeRoomAsync(status, commit)
+                    ? await WriteAsync(offsetBytes, source, flags)
+                    : await WhenDurableAsync(status, flags, commit);
             }
         }
 
@@ -81,7 +83,9 @@ public sealed partial class SecondaryReplica
                 _ => BlockStatus.Shutdown,
             };
             replica.gate.Exit();
-            return await WhenDurableAsync(status, flags, commit);
+            return await HasCommitMadeRoomAsync(status, commit)
+                ? await WriteZeroesAsync(range, flags)
+                : await WhenDurableAsync(status, flags, commit);
         }
 
         public async ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
@@ -134,6 +138,10 @@ public sealed partial class SecondaryReplica
         }
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+        /// <summary>A write that finds the buffer's medium full waits outside the gate. After the commit it needs no buffer.</summary>
+        private static async ValueTask<bool> HasCommitMadeRoomAsync(BlockStatus status, FailoverCommit? commit) =>
+            status == BlockStatus.NoSpace && commit is not null && await commit.Completion == BlockStatus.Ok;
 
         /// <summary>Must be called outside the gate, which the commit drains before it ends.</summary>
         private static async ValueTask<BlockStatus> WhenDurableAsync(BlockStatus status, RequestFlags flags, FailoverCommit? commit) =>

@@ -166,4 +166,19 @@ public sealed class FailingBufferTests
             return pair.Secondary.PromotionRefusal(RecoveryPoint.LastCheckpoint);
         }
     }
+
+    [Fact]
+    public async Task A_write_that_finds_the_medium_full_waits_for_the_commit_and_succeeds()
+    {
+        await using Pair pair = await RunningAsync(fill: 0x01);
+        await pair.Primary.WriteAsync(0, 4096, 0x22);
+        TaskCompletionSource full = new();
+        pair.SecondaryDisk.Gate = (op, _) => op == "flush" ? full.Task : Task.CompletedTask;
+        pair.Epochs.Active.Fault = (op, _) => op == "write" && full.TrySetResult() ? BlockStatus.NoSpace : BlockStatus.Ok;
+        await pair.Secondary.StopAsync(One.Next(), failover: true, RecoveryPoint.LastCheckpoint);
+
+        await pair.Secondary.PromotedDisk.WriteAsync(0, 4096, 0x33);
+
+        pair.SecondaryDisk.Content.ShouldHold(0, 4096, 0x33);
+    }
 }
