@@ -90,12 +90,11 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal));
     }
 
-    /// <summary>How long the node has been unreachable, or its pool has failed its probe. Also refreshes the other nodes.</summary>
-    public async Task<TimeSpan> UnavailableForAsync(string node, string pool, VolumeObservation seen, CancellationToken token)
+    /// <summary>Observes the node that a call waits for. Also refreshes the other nodes.</summary>
+    public async Task<ObservedReplica> ObserveCalledAsync(string node, string pool, VolumeObservation seen, CancellationToken token)
     {
         IReadOnlyList<ObservedAgent> now = await agents.LookAsync(uid, [.. seen.Agents.Keys.Union([node], StringComparer.Ordinal)], token);
-        ObservedReplica called = ToReplica(now.Single(s => s.Node == node), pool);
-        return called.PoolFailingFor ?? called.SilentFor;
+        return ToReplica(now.Single(s => s.Node == node), pool);
     }
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>

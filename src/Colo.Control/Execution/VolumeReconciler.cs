@@ -196,7 +196,10 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private static bool IsDone(VolumePlan plan) => plan.Deletion is { } deletion && !deletion.Waiting.Any();
 
-    /// <summary>Cancels the call if its agent or pool is unavailable for the heartbeat timeout, because a failover may be due.</summary>
+    /// <summary>
+    /// Cancels the call if a failover or a reopen may be due: its agent or pool is unavailable for the heartbeat timeout, or the primary
+    /// reports a fault that the plan did not know.
+    /// </summary>
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
     {
@@ -204,17 +207,21 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
-            if (await observer.UnavailableForAsync(node, spec.StoragePool, seen, token) > spec.Failover.HeartbeatTimeout.Value)
+            ObservedReplica called = await observer.ObserveCalledAsync(node, spec.StoragePool, seen, token);
+            bool isNewFault = node == seen.Record?.Primary && called.State == ReplicaState.Faulted
+                && seen.StatusOf(node) is { State: not ReplicaState.Faulted };
+            if (isNewFault || (called.PoolFailingFor ?? called.SilentFor) > spec.Failover.HeartbeatTimeout.Value)
             {
                 await call.CancelAsync();
-                return await AbandonedAsync(work, node);
+                return await AbandonedAsync(
+                    work, isNewFault ? $"{node} cannot serve: {called.Error}" : $"{node} does not answer, or its pool hangs");
             }
         }
 
         return await work;
     }
 
-    private static async Task<ActionOutcome> AbandonedAsync(Task<ActionOutcome> work, string node)
+    private static async Task<ActionOutcome> AbandonedAsync(Task<ActionOutcome> work, string reason)
     {
         try
         {
@@ -222,7 +229,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
         catch (Exception e) when (e is OperationCanceledException or Grpc.Core.RpcException)
         {
-            return ActionOutcome.Failure($"{node} does not answer, or its pool hangs");
+            return ActionOutcome.Failure(reason);
         }
     }
 

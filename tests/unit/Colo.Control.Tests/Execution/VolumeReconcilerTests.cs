@@ -39,6 +39,22 @@ public sealed class VolumeReconcilerTests
     }
 
     [Fact]
+    public async Task A_primary_that_fails_during_a_call_is_replaced_without_waiting_for_the_call()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+
+        // The detach flushes the disk, which reveals the fault. Then it waits for a takeover.
+        File.Delete(volume[volume.Record.Primary].DiskPath(VolumeFixture.Uid));
+        volume.Intent = volume.Intent with { Resync = volume.Record.Secondary };
+        await volume.UntilAsync(r => r.Seen.Record!.Term == 2 && r.Status.Endpoint?.Uri is not null && Ready(r), "the other node serves");
+
+        volume.Events.ShouldNotContain(e => e.Message.Contains("being reopened to recover", StringComparison.Ordinal));
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
     public async Task A_frozen_primary_is_replaced_and_does_no_harm_when_it_thaws()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
