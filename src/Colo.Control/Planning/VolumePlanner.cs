@@ -47,6 +47,12 @@ public static class VolumePlanner
         VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record);
         (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) =
             (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
+        bool hasLostCheckpoint = state == VolumeState.Promoting && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint)
+            && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
+
+        // No other copy can take over, so the request means this one. Under the next term it is promoted like after any request.
+        bool givesUpCheckpoint = hasLostCheckpoint && diagnosis.Failover is not null
+            && input.Intent.Failover is { RecoveryPoint: RecoveryPoint.LatestWrite };
         VolumePlan plan = state switch
         {
             VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
@@ -54,12 +60,12 @@ public static class VolumePlanner
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
-            VolumeState.Promoting when primary.State == ReplicaState.Prepared
-                && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint =>
-                Wait(
-                    state,
-                    $"{primary.Node} no longer holds its last checkpoint. "
-                    + "Set spec.failover.recoveryPoint to LatestWrite to serve its current disk", IdleRecheck),
+            VolumeState.Promoting when givesUpCheckpoint => Act(state, $"{primary.Node} is promoted to its latest write, as requested",
+                new VolumeAction.ReplaceRecord(record, record with { Term = record.Term + 1 }, "failover to the latest write")),
+            VolumeState.Promoting when hasLostCheckpoint => Wait(
+                state,
+                $"{primary.Node} no longer holds its last checkpoint. "
+                + $"`{input.FailoverCommand} --recovery-point LatestWrite` serves its current disk", IdleRecheck),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 Promotion(input, primary)),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
@@ -102,7 +108,7 @@ public static class VolumePlanner
         {
             Phase = VolumeConditions.PhaseOf(diagnosis.Underlying, record, primary),
             Switchover = diagnosis.PlannedSwitchover is { IsRequested: true } ? diagnosis.Switchover : null,
-            Failover = diagnosis.Failover,
+            Failover = givesUpCheckpoint ? null : diagnosis.Failover,
             Rebuild = diagnosis.Rebuild,
             TargetPrimary = diagnosis.PlannedSwitchover?.Target,
             Unapplied = diagnosis.Unapplied,

@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using Colo.Linux;
 using Colo.Replication;
 
@@ -52,8 +53,11 @@ internal static class DiskIdentityCheck
                     + $"If you are sure that the disk is right, write the volume's uid into {accept}");
         }
 
+        bool hasLostBuffers = known.NeedsBuffers && paths.Buffers(known.Spec).Read().Phase == EpochPhase.None;
         await metadata.UpdateAsync(s => s with
         {
+            // A failover whose buffers are gone can only end with the disk as it is.
+            Spec = hasLostBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
             DiskIdentity = FileIdentity.Of(paths.Disk).Name,
             Clean = false,
             BootId = BootId.Current,

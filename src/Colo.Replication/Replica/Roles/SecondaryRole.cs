@@ -188,7 +188,9 @@ public sealed class SecondaryRole
                     throw new VolumeFaultException(VolumeFaultKind.Damaged, "promoted during a resync: the disk is inconsistent");
                 case EpochPhase.None:
                     throw new VolumeFaultException(
-                        VolumeFaultKind.Damaged, "the buffer of an unfinished failover was lost in a reboot: the disk is inconsistent");
+                        VolumeFaultKind.Damaged,
+                        "the buffer of an unfinished failover was lost in a reboot: the disk is inconsistent. "
+                        + "To serve it anyway, write the volume's UID into the file accept-disk");
                 default:
                     return await ResumeAsync(environment, metadata, files, lineage, disk);
             }

@@ -172,6 +172,23 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_recorded_primary_that_lost_its_checkpoint_is_promoted_by_the_request_that_the_status_names()
+    {
+        ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale);
+        (ObservedReplica dead, ObservedReplica rebooted) = (Given.Silent("node-a", 60), Given.Secondary(stage: ReplicaState.Prepared));
+        VolumeIntent asked = new() { Failover = new FailoverRequest(8, RecoveryPoint.LatestWrite) };
+
+        Given.Plan(record, dead, rebooted, spec).Message.ShouldContain("--recovery-point LatestWrite");
+        VolumePlan plan = Given.Plan(record, dead, rebooted, spec, asked);
+
+        plan.Failover.ShouldBeNull("the request is not refused");
+        plan.Actions.ShouldBe([new VolumeAction.ReplaceRecord(record, record with { Term = 9 }, "failover to the latest write")]);
+        Given.Plan(record with { Term = 9 }, dead, rebooted, spec, asked).Actions[^1]
+            .ShouldBe(new VolumeAction.Promote("node-b", 9, RecoveryPoint.LatestWrite));
+    }
+
+    [Fact]
     public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
         VolumeIntent asked = new() { Failover = new FailoverRequest(7, RecoveryPoint.LastCheckpoint) };
