@@ -59,7 +59,10 @@ public sealed partial class SecondaryReplica
     /// <summary>Prepares a failover to LastCheckpoint. For a while, a full buffer then fails writes and keeps the checkpoint.</summary>
     public async Task CheckBuffersAsync()
     {
+        // A drop that has begun ends first, so that the caller sees it. No other one begins afterwards.
+        await recording.WaitAsync(CancellationToken.None);
         (checkedEpoch, checkedAt) = (Epoch, time.GetTimestamp());
+        recording.Release();
         await gate.EnterAsync();
         try
         {
@@ -80,10 +83,7 @@ public sealed partial class SecondaryReplica
             && (await buffers!.Hidden.FlushAsync() != BlockStatus.Ok || await buffers.Active.FlushAsync() != BlockStatus.Ok))
         {
             errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
-            await TryDropCheckpointAsync();
-
-            // The checkpoint is unusable even if its loss could not be stored.
-            HoldsCheckpoint = false;
+            await TryDropCheckpointAsync(isLost: true);
         }
     }
 
@@ -228,13 +228,10 @@ public sealed partial class SecondaryReplica
     /// <summary>Switches to serving the secondary disk only. The caller holds the gate.</summary>
     private void Promote(ReplicationState next)
     {
-        CheckpointBuffers? old = buffers;
         serving = Serving.Promoted;
-        HoldsCheckpoint = false;
-        buffers = null;
+        (Epoch, HoldsCheckpoint) = (0, false);
         failoverCommit = null;
-        old?.Ended.TrySetResult();
-        rotation.Drop(old);
+        DropBuffers();
         Enter(next);
     }
 }

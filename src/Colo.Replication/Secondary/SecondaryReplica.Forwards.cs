@@ -34,7 +34,7 @@ public sealed partial class SecondaryReplica
             return WriteSlowAsync(target, entered: false, zeroes: false, range, source, flags);
         }
 
-        if (!Accepts(target) || NeedsCopy(range) || awaitsAnnouncement)
+        if (!Accepts(target) || NeedsCopy(range) || awaitsAnnouncement || rotation.IsRecordInDoubt)
         {
             return WriteSlowAsync(target, entered: true, zeroes: false, range, source, flags);
         }
@@ -114,7 +114,9 @@ public sealed partial class SecondaryReplica
         BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range) : BlockStatus.Ok;
         if (copied == BlockStatus.Ok)
         {
-            return copied;
+            return !rotation.IsRecordInDoubt || await TryConfirmRecordAsync()
+                ? BlockStatus.Ok
+                : ForwardFailed(ReplicationError.Backup, BlockStatus.IoError, $"cannot store the epoch record before a write at {range}");
         }
 
         if (!Accepts(target))
@@ -133,7 +135,7 @@ public sealed partial class SecondaryReplica
         // A resync matters more than the older content, and its write repairs an unreadable sector. No write can wait for a checkpoint
         // to free space, because the checkpoint waits for the write.
         bool mayDrop = isResyncTarget || copied != BlockStatus.Overflow || !DetachesWhenFull;
-        return mayDrop && !ExpectsFailover && await TryDropCheckpointAsync()
+        return mayDrop && await TryDropCheckpointAsync()
             ? BlockStatus.Ok
             : ForwardFailed(
                 ReplicationError.Backup, BlockStatus.NoSpace, $"the buffer is full ({BufferedBytes} bytes): no space for {range}");
