@@ -16,8 +16,8 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     private string uid = "";
 
     /// <summary>
-    /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network, and
-    /// the claim at /data.
+    /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network,
+    /// and the claim at /data.
     /// </summary>
     public async Task ApplyAsync(string script, string volumeMode = "Filesystem")
     {

@@ -9,7 +9,7 @@ namespace Colo.Cluster.Lab;
 /// </summary>
 internal sealed class DatabaseClient : IAsyncDisposable
 {
-    /// <summary>The script for <see cref="Claim.ApplyAsync"/>. It resets the directory's mode, which fsGroup changes at each mount.</summary>
+    /// <summary>The script for <see cref="Claim.ApplyAsync"/>. It resets the mode that fsGroup sets at each mount.</summary>
     public const string Server =
         """
         export PATH=$(echo /usr/lib/postgresql/*/bin | tr ' ' :):$PATH PGDATA=/data/postgres
