@@ -244,7 +244,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
             ObservedReplica called = await observer.ObserveCalledAsync(node, spec.StoragePool, seen, token);
-            bool isNewFault = node == seen.Record?.Primary && called.State == ReplicaState.Faulted
+            bool isNewFault = node == seen.Record?.Primary && called is { State: ReplicaState.Faulted, IsClosing: false }
                 && seen.StatusOf(node) is { State: not ReplicaState.Faulted };
             if (isNewFault || (called.PoolFailingFor ?? called.SilentFor) > spec.Failover.HeartbeatTimeout.Value)
             {

@@ -25,6 +25,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The state is Faulted only because the agent has just started and is still opening the replica.</summary>
     public bool IsOpening { get; init; }
 
+    /// <summary>The state is Faulted only because a call is closing the primary, for example to release or reopen it.</summary>
+    public bool IsClosing { get; init; }
+
     public long Term { get; init; }
 
     /// <summary>The highest term that the replica has seen; 0: not reported.</summary>
@@ -140,6 +143,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Role = Choice.Known(status.Role, Role.None),
         State = Choice.Known(status.State, ReplicaState.Absent),
         IsOpening = status.Opening,
+        IsClosing = status is { State: ReplicaState.Faulted, Fault.Length: 0 },
         Term = status.Term,
         HighestTerm = status.HighestTerm,
         RecordId = status.RecordId,
