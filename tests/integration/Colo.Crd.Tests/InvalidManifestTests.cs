@@ -90,7 +90,10 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     {
         KubeAnswer answer = await crd.CreateAsync("default", Given.Volume(spec), dryRun: true);
         answer.IsSuccess.ShouldBeFalse();
-        answer.Causes.ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
+
+        // Kubernetes 1.34 also names the type of the value.
+        answer.Causes.Select(c => c.Replace("\"object\": ", "", StringComparison.Ordinal))
+            .ShouldBe(VolumeRules.All.Where(r => !r.Holds(Spec(spec))).Select(r => $"spec.{r.Path}: Invalid value: {r.Message}"));
         answer.Causes.ShouldContain(c => c.StartsWith($"spec.{path}: ", StringComparison.Ordinal));
     }
 

@@ -65,17 +65,19 @@ public sealed class KubeApiServerTests(PinnedKubernetes pinned)
     public async Task A_continue_token_expires_after_compaction()
     {
         string space = await kube.NewNamespaceAsync();
-        foreach (string name in (string[])["a", "b"])
-        {
-            await kube.Admin.OutputAsync("create", "configmap", name, "-n", space);
-        }
 
-        string first = await kube.Admin.OutputAsync("get", "--raw", $"/api/v1/namespaces/{space}/configmaps?limit=1");
+        // The server has no cache of Events. It would serve the next page of other objects from its cache.
+        Task CreateAsync(string name) => kube.Admin.ApplyAsync(
+            $"apiVersion: v1\nkind: Event\nmetadata:\n  name: {name}\ninvolvedObject:\n  namespace: {space}\n", "-n", space);
+        await CreateAsync("a");
+        await CreateAsync("b");
+
+        string first = await kube.Admin.OutputAsync("get", "--raw", $"/api/v1/namespaces/{space}/events?limit=1");
         string place = System.Text.Json.Nodes.JsonNode.Parse(first)!["metadata"]!["continue"]!.GetValue<string>();
-        await kube.Admin.OutputAsync("create", "configmap", "c", "-n", space);
+        await CreateAsync("c");
         await kube.Server.CompactAsync();
         ToolResult gone = await kube.Admin.RunAsync(
-            "get", "--raw", $"/api/v1/namespaces/{space}/configmaps?limit=1&continue={Uri.EscapeDataString(place)}");
+            "get", "--raw", $"/api/v1/namespaces/{space}/events?limit=1&continue={Uri.EscapeDataString(place)}");
         gone.ExitCode.ShouldNotBe(0);
         gone.Error.ShouldContain("too old");
     }
