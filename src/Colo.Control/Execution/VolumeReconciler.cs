@@ -240,13 +240,18 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
     {
         using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);
+        TimeSpan timeout = spec.Failover.HeartbeatTimeout.Value;
+        long start = time.GetTimestamp();
         Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
             ObservedReplica called = await observer.ObserveCalledAsync(node, spec.StoragePool, seen, token);
             bool isNewFault = node == seen.Record?.Primary && called is { State: ReplicaState.Faulted, IsClosing: false }
                 && seen.StatusOf(node) is { State: not ReplicaState.Faulted };
-            if (isNewFault || (called.PoolFailingFor ?? called.SilentFor) > spec.Failover.HeartbeatTimeout.Value)
+
+            // A resync from a pool that already fails gets the whole timeout. It may save the only current copy.
+            bool isPoolHung = called.PoolFailingFor > timeout && time.GetElapsedTime(start) > timeout;
+            if (isNewFault || isPoolHung || called.SilentFor > timeout)
             {
                 await call.CancelAsync();
                 return await AbandonedAsync(
