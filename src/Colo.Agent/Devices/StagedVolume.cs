@@ -6,7 +6,7 @@ using Colo.Linux;
 
 namespace Colo.Agent.Devices;
 
-/// <summary>What the next agent needs to resume a volume. It is stored before its device or a mount is created.</summary>
+/// <summary>The state from which the next agent resumes a volume. It is stored before its device or a mount is created.</summary>
 /// <param name="Device">The device's name. Each stage has a new one, because a program may still use the device of a former stage.</param>
 /// <param name="Filesystem">Empty for a raw block device.</param>
 internal sealed record StageState(FrontSpec Front, string Device, string StagingPath, string Filesystem, string BootId)

@@ -14,7 +14,7 @@ public sealed record ObservedFront(string Node, TimeSpan SilentFor, ConsumerAcce
     internal bool Uses(VolumeConsumer grant) => Access == grant.Access && (Token == 0 || Token == grant.Token);
 }
 
-/// <summary>Whether a pod on a node uses the volume's claim.</summary>
+/// <summary>The result of a search for a pod on one node that uses the volume's claim.</summary>
 /// <param name="HasPod">Null: the check failed.</param>
 /// <param name="Reason">Why there is no such pod, or why the check failed.</param>
 public sealed record PodCheck(bool? HasPod, string Reason = "")
