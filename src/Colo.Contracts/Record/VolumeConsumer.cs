@@ -11,7 +11,7 @@ public sealed record VolumeConsumer(string Node, long Token, ConsumerAccess Acce
     /// <summary>The revision of the record at the grant. The primary rejects a connection with another token.</summary>
     public long Token { get; init; } = Token;
 
-    /// <summary>Whether a second node may use the volume at the same time.</summary>
+    /// <summary>Shared lets a second node use the volume at the same time.</summary>
     public ConsumerAccess Access { get; init; } = Access;
 }
 

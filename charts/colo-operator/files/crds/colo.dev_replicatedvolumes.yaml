@@ -383,7 +383,7 @@ spec:
                       type: integer
                       format: int64
                     access:
-                      description: "Whether a second node may use the volume at the same time. Exclusive: No other node may use the volume. Shared: One other node may use the volume too, as in a live migration."
+                      description: "Shared lets a second node use the volume at the same time. Exclusive: No other node may use the volume. Shared: One other node may use the volume too, as in a live migration."
                       type: string
                       enum:
                       - Exclusive
