@@ -262,12 +262,13 @@ public sealed class AtomicFile
 
         // Update this before the directory is synced. If that fails, the next write must still get a higher sequence number.
         highestSeen = Math.Max(highestSeen, SequenceOf(image));
-        if ((hasNewName || !wasDurable) && syncName)
+        bool isNameDurable = wasDurable && !hasNewName;
+        if (!isNameDurable && syncName)
         {
             SyncDirectory("is written");
         }
 
-        isDurable = true;
+        isDurable = isNameDurable || syncName;
     }
 
     /// <summary>Returns false if the file has no slots, if they are too small, or after an I/O error.</summary>
