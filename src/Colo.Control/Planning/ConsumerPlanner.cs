@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <param name="IsLost">The node is unreachable and may still use the volume. Otherwise it has released the volume.</param>
+/// <param name="IsLost">The node or its kubelet is unreachable, and may still use the volume. Otherwise it has released the volume.</param>
 public sealed record Revocation(string Node, bool IsLost);
 
 /// <summary>The decision about the consumers of a volume. It is independent of the state of the replicas.</summary>
@@ -54,13 +54,12 @@ public static class ConsumerPlanner
             .. input.Fronts.Where(f => f is { Access: not null, Token: 0 } && !kept.Any(c => c.Node == f.Node))
                 .OrderBy(f => f.Node, StringComparer.Ordinal),
         ];
-        string[] silent = [.. kept.Select(c => c.Node).Where(n => !FrontOn(input, n).Answers)];
+        string[] users = [.. kept.Select(c => c.Node)];
         ConsumerPlan plan = input.Intent.Delete ? ForDeletion(input, kept, requests) : ForRequests(input, record, kept, requests);
-        IEnumerable<string> rivals = requests.Any(r => r.Access == ConsumerAccess.Shared) ? kept.Select(c => c.Node) : silent;
         plan = plan with
         {
-            PodsToCheck = input.Intent.Delete ? silent : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. rivals],
-            Revoked = [.. record.Consumers.Except(plan.Consumers).Select(c => new Revocation(c.Node, IsLost: silent.Contains(c.Node)))],
+            PodsToCheck = input.Intent.Delete ? users : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. users],
+            Revoked = [.. record.Consumers.Except(plan.Consumers).Select(c => new Revocation(c.Node, IsLost: kept.Contains(c)))],
             Waiting = [.. plan.Waiting.Take(MaxWaiting)],
         };
         return (plan.Granted is not null || plan.Revoked.Count > 0) && MayChange(input, record)
@@ -166,7 +165,8 @@ public static class ConsumerPlanner
 
     private static bool IsLost(VolumeInput input, VolumeConsumer consumer, TimeSpan withPod) =>
         FrontOn(input, consumer.Node) is { Answers: false, SilentFor: var silent }
-        && (silent >= withPod || (silent >= LostWithoutPod && HasPod(input, consumer.Node) == false));
+            ? silent >= withPod || (silent >= LostWithoutPod && HasPod(input, consumer.Node) == false)
+            : input.Pods.GetValueOrDefault(consumer.Node) is { IsAbandoned: true };
 
     private static bool Fits(List<VolumeConsumer> consumers, ConsumerAccess access) =>
         consumers.Count == 0

@@ -20,4 +20,7 @@ public sealed record ObservedFront(string Node, TimeSpan SilentFor, ConsumerAcce
 public sealed record PodCheck(bool? HasPod, string Reason = "")
 {
     public static readonly PodCheck Found = new(true);
+
+    /// <summary>The node has no such pod, and Kubernetes has lost its kubelet. Nothing on that node will unmount the volume.</summary>
+    public bool IsAbandoned { get; init; }
 }

@@ -5,7 +5,12 @@ using Colo.Kubernetes;
 namespace Colo.Operator.Consumers;
 
 /// <summary>The part of a pod that the operator reads. It has no quantities, whose parsing a tenant could make arbitrarily slow.</summary>
-internal sealed record Pod(PodSpec Spec);
+internal sealed record Pod(PodSpec Spec, PodStatus? Status = null)
+{
+    public bool HasFinished => Status?.Phase is "Succeeded" or "Failed";
+}
+
+internal sealed record PodStatus(string? Phase);
 
 internal sealed record PodSpec
 {
@@ -27,13 +32,11 @@ internal static class Pods
 
     public static ResourceType<Pod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web) { Kind = "Pod" };
 
-    /// <summary>The pods of a node that have not finished. The API server answers this from an index.</summary>
+    /// <summary>The API server answers this from an index.</summary>
     /// <param name="inNamespace">Null: all namespaces.</param>
     public static IAsyncEnumerable<Resource<Pod>> OnNodeAsync(
         this ResourceClient<Pod> pods, string node, string? inNamespace, CancellationToken token) =>
-        pods.EnumerateAsync(
-            new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed" },
-            PageSize, token);
+        pods.EnumerateAsync(new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node}" }, PageSize, token);
 
     /// <summary>
     /// Kubernetes names the claim of an ephemeral volume after the pod and the volume. It accepts any text as a claim's name in a pod, so

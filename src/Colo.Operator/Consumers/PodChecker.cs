@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Provisioning;
 using k8s;
@@ -12,7 +13,7 @@ namespace Colo.Operator.Consumers;
 /// <summary>
 /// Finds out whether a pod on a node uses a volume's claim. It lists the pods of that node and namespace on demand, and caches no pods.
 /// </summary>
-internal sealed class PodChecker(IKubernetes api, WorkQueue queue, OperatorOptions options, TimeProvider time)
+internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueue queue, OperatorOptions options, TimeProvider time)
 {
     private const string MirrorAnnotation = "kubernetes.io/config.mirror";
 
@@ -83,14 +84,18 @@ internal sealed class PodChecker(IKubernetes api, WorkQueue queue, OperatorOptio
         await foreach (Resource<Pod> pod in pods.OnNodeAsync(node, claim.Namespace, token))
         {
             // A kubelet can create a mirror pod in any namespace, so that proves nothing.
-            if (pod.Claims().Contains(claim.Name) && pod.Metadata.Annotations?.ContainsKey(MirrorAnnotation) != true)
+            if (!pod.Value.HasFinished && pod.Claims().Contains(claim.Name)
+                && pod.Metadata.Annotations?.ContainsKey(MirrorAnnotation) != true)
             {
                 return PodCheck.Found;
             }
         }
 
-        return new(false, $"no pod on that node uses the claim {claim}");
+        return new(false, $"no pod on that node uses the claim {claim}") { IsAbandoned = IsKubeletLost(node) };
     }
+
+    private bool IsKubeletLost(string node) => cluster.Nodes.Any(
+        n => n.Key.Name == node && n.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "Unknown" }) == true);
 
     /// <summary>The PersistentVolume has priority, because it can be bound to another claim later.</summary>
     private async Task<ObjectKey?> ClaimOfAsync(Resource<ReplicatedVolume> volume, CancellationToken token)

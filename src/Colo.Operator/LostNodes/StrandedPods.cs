@@ -25,8 +25,7 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
         List<StrandedPod> found = [];
         await foreach (Resource<Pod> pod in pods.OnNodeAsync(node, inNamespace: null, token))
         {
-            // Only finalizers keep a pod that was deleted without a grace period.
-            if (pod.Metadata.DeletionGracePeriodSeconds != 0 && await ExamineAsync(pod, node, token) is { } stranded)
+            if (WaitsForKubelet(pod) && await ExamineAsync(pod, node, token) is { } stranded)
             {
                 found.Add(stranded);
             }
@@ -34,6 +33,13 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
 
         return found;
     }
+
+    /// <summary>
+    /// A pod that is being deleted waits until its volumes are unmounted, even if it has finished. Without a grace period, only finalizers
+    /// keep it.
+    /// </summary>
+    private static bool WaitsForKubelet(Resource<Pod> pod) =>
+        pod.Metadata.DeletionGracePeriodSeconds is { } seconds ? seconds > 0 : !pod.Value.HasFinished;
 
     /// <summary>Null: the pod uses none of our volumes.</summary>
     private async Task<StrandedPod?> ExamineAsync(Resource<Pod> pod, string node, CancellationToken token)

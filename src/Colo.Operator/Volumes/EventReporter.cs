@@ -64,7 +64,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         foreach (Revocation revoked in change.Revoked)
         {
             events.Send(session.Volume, revoked.IsLost
-                ? new(EventReason.ConsumerRevoked, $"{revoked.Node} does not answer and may no longer use the volume", IsWarning: true)
+                ? new(EventReason.ConsumerRevoked, $"{revoked.Node} is lost and may no longer use the volume", IsWarning: true)
                 : new(EventReason.ConsumerReleased, $"{revoked.Node} no longer uses the volume"));
         }
 

@@ -64,6 +64,30 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync(Volume), "the volume is deleted");
     }
 
+    [Fact]
+    public async Task A_mirror_pod_and_a_pod_of_a_released_volume_get_no_grant()
+    {
+        await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
+        StartCsiOperator();
+        FrontStatus request = await CreateVolumeAsync();
+        await Cluster.CreateClaimAsync("data", Volume);
+        await Cluster.CreateAsync(
+            $"/api/v1/namespaces/{Cluster.Namespace}/pods",
+            $$"""
+            {"metadata": {"name": "mirror", "annotations": {"kubernetes.io/config.mirror": "1"} }, "spec": {"nodeName": "{{x.Name}}",
+              "containers": [{"name": "app", "image": "none"}],
+              "volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "data"} }]} }
+            """);
+
+        x.Front = request;
+        await WaitingAsync("no pod on that node uses the claim");
+
+        await Cluster.Server.SendAsync(
+            HttpMethod.Patch, $"/api/v1/persistentvolumes/{Volume}/status", JsonNode.Parse("""{"status": {"phase": "Released"} }"""),
+            "application/merge-patch+json");
+        await WaitingAsync("it belongs to no claim");
+    }
+
     private async Task<FrontStatus> CreateVolumeAsync()
     {
         await Cluster.CreateVolumeAsync(Volume);

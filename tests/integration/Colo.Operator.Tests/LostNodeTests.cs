@@ -49,12 +49,21 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Cluster.CreatePodAsync("attached", dead, "data", "foreign");
             await Cluster.CreatePodAsync("unrelated", dead);
             await Cluster.CreatePodAsync("running", crashed, "data");
+            await Cluster.CreatePodAsync("unmounting", dead, "data");
+            await Cluster.CreatePodAsync("finished", dead, "data");
+            await Cluster.Server.SendAsync(HttpMethod.Delete, Cluster.PodPath("unmounting"));
+            foreach (string pod in (string[])["unmounting", "finished"])
+            {
+                await Cluster.Server.SendAsync(
+                    HttpMethod.Patch, Cluster.PodPath(pod) + "/status", JsonNode.Parse("""{"status": {"phase": "Failed"}}"""), MergePatch);
+            }
 
             await Cluster["x"].KillAsync();
             await Cluster["a"].KillAsync();
             await death.CancelAsync();
 
             await Cluster.EventAsync("db", "DeletedFromLostNode");
+            await Cluster.EventAsync("unmounting", "DeletedFromLostNode");
             await Cluster.EventAsync("attached", "KeptOnLostNode");
             (await ExistsAsync("db")).ShouldBeFalse();
             (await TaintsAsync(dead)).ShouldContain(Taint);
@@ -63,6 +72,7 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Cluster["a"].StartAsync();
             await Eventually.TrueAsync(async () => !(await TaintsAsync(dead)).Contains(Taint), "the taint is removed");
             (await Task.WhenAll(ExistsAsync("attached"), ExistsAsync("unrelated"), ExistsAsync("running"))).ShouldBe([true, true, true]);
+            (await ExistsAsync("finished")).ShouldBeTrue();
             (await TaintsAsync(crashed)).ShouldNotContain(Taint);
         }
         finally

@@ -77,6 +77,8 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
         return cluster.NodeOf(found[1]);
     }
 
+    public Task ScaleAsync(int pods) => cluster.Kubectl.OutputAsync("scale", "statefulset", name, $"--replicas={pods}");
+
     /// <summary>Returns a field of the ReplicatedVolume, such as "status.term".</summary>
     public async Task<string> FieldAsync(string path) =>
         (await cluster.Kubectl.OutputAsync("-n", ClusterSettings.Namespace, "get", "rvol", volume, "-o", $"jsonpath={{.{path}}}")).Trim();

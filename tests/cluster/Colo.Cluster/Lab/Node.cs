@@ -31,11 +31,26 @@ internal sealed record Node(string Name)
     /// <summary>Signals the node's processes whose command line contains the word. Fails if there are none.</summary>
     public async Task SignalAsync(string signal, string word)
     {
-        string[] pids = (await ClusterSettings.ScriptAsync("node.sh", "pids", Name, word))
-            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        string[] pids = await PidsAsync(word);
         pids.ShouldNotBeEmpty($"{Name} runs no {word}");
         (await Tool.RunAsync("/bin/kill", [$"-{signal}", .. pids])).EnsureSuccess();
     }
+
+    /// <summary>Makes a program of the keeper hang from now on, runs the action, and returns when that program hangs.</summary>
+    public async Task HangInAsync(string program, Func<Task> action)
+    {
+        const string Hang = "sleep 9999";
+        await File.WriteAllTextAsync(PathOf("/dev/hang"), $"#!/bin/sh\nexec {Hang}\n");
+        string tools = (await PidsAsync("tools.sock")).Single();
+        string replace = $"chmod +x /dev/hang && mount --bind /dev/hang /usr/bin/{program}";
+        (await Tool.RunAsync("nsenter", "--mount", "--pid", "--target", tools, "sh", "-c", replace)).EnsureSuccess();
+        await action();
+        await Poll.UntilAsync($"{program} hangs on {Name}", async () => await PidsAsync(Hang) is [] ? "it has not started" : null);
+    }
+
+    /// <summary>The PIDs on this machine of the node's processes whose command line contains the word.</summary>
+    public async Task<string[]> PidsAsync(string word) =>
+        (await ClusterSettings.ScriptAsync("node.sh", "pids", Name, word)).Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>Maps a path on the node to a path on this machine. It changes with each boot. Throws if the node is off.</summary>
     public string PathOf(string path)

@@ -7,12 +7,7 @@ namespace Colo.Cluster.Scenarios;
 public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
 {
     [Fact]
-    public Task Claim_whose_node_is_killed() => WithDatabaseAsync(async (_, client, node) =>
-    {
-        await node.KillAsync();
-        await client.WaitForCommitsAsync(except: node);
-        await node.BootAsync();
-    });
+    public Task Claim_whose_node_is_killed() => WithDatabaseAsync((_, client, node) => LoseAsync(node, client));
 
     [Fact]
     public Task Claim_whose_node_loses_its_network() => WithDatabaseAsync(async (_, client, node) =>
@@ -66,6 +61,59 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
     });
 
     [Fact]
+    public Task Claim_whose_node_is_lost_while_it_mounts() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        await claim.ScaleAsync(0);
+        await Poll.UntilAsync("it is unstaged", async () => await claim.FieldAsync("status.consumers") is [_, _, _, ..] all ? all : null);
+        string[] others = [.. Cluster.Nodes.Where(other => other != node).Select(other => other.Name)];
+        await Cluster.Kubectl.OutputAsync(["cordon", .. others]);
+        try
+        {
+            await node.HangInAsync("mount", () => claim.ScaleAsync(1));
+        }
+        finally
+        {
+            await Cluster.Kubectl.OutputAsync(["uncordon", .. others]);
+        }
+
+        await LoseAsync(node, client);
+    });
+
+    [Fact]
+    public Task Claim_whose_node_is_lost_while_it_unmounts() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        await node.HangInAsync("umount", () => Cluster.Kubectl.OutputAsync("delete", "pod", claim.Pod, "--wait=false"));
+        await LoseAsync(node, client);
+    });
+
+    [Fact]
+    public Task Claim_whose_node_is_lost_during_an_upgrade() => WithDatabaseAsync(async (_, client, node) =>
+    {
+        string agent = (await node.PidsAsync("colo-agent.dll")).Single();
+        Task upgrade = Cluster.UpgradeAsync();
+        await Poll.UntilAsync(
+            "the agent has stopped", () => Task.FromResult(Directory.Exists($"/proc/{agent}") ? "runs" : null), 2 * Poll.StepTimeout);
+        await LoseAsync(node, client);
+        await upgrade;
+    });
+
+    [Fact]
+    public Task Claim_whose_kubelet_hangs() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        await node.SignalAsync("STOP", "/colo/programs/kubelet");
+        try
+        {
+            await Cluster.Kubectl.OutputAsync("wait", $"node/{node.Name}", "--for=condition=Ready=Unknown", "--timeout=80s");
+            await Cluster.Kubectl.OutputAsync("delete", "pod", claim.Pod, "--force");
+            await client.WaitForCommitsAsync(except: node);
+        }
+        finally
+        {
+            await node.SignalAsync("CONT", "/colo/programs/kubelet");
+        }
+    });
+
+    [Fact]
     public Task Claim_without_an_api_server() => WithDatabaseAsync(async (_, client, _) =>
     {
         await Cluster.StopApiServerAsync();
@@ -81,6 +129,13 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         await Cluster.HealthyAsync();
         client.Errors.ShouldBe(0);
     });
+
+    private static async Task LoseAsync(Node node, DatabaseClient client)
+    {
+        await node.KillAsync();
+        await client.WaitForCommitsAsync(except: node);
+        await node.BootAsync();
+    }
 
     /// <param name="fault">Gets the node that runs the database.</param>
     private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault)

@@ -108,6 +108,15 @@ public sealed class ConsumerTests
     }
 
     [Fact]
+    public void A_consumer_that_answers_loses_the_volume_only_if_its_pod_and_its_kubelet_are_gone()
+    {
+        VolumeInput input = Input([X], Uses(X), Asks("y"));
+
+        Next(With(input, "x", NoPod)).ShouldBeNull();
+        VolumePlanner.Plan(With(input, "x", NoPod with { IsAbandoned = true })).Consumers.Revoked.ShouldBe([new("x", IsLost: true)]);
+    }
+
+    [Fact]
     public void Two_nodes_can_share_a_volume_and_a_third_waits()
     {
         VolumeConsumer[] both = [X with { Access = Shared }, new("y", 13, Shared)];
