@@ -58,6 +58,7 @@ public sealed class AcceptedTests(InstalledChart cluster)
     [Theory]
     [InlineData("volume.yaml")]
     [InlineData("claim.yaml")]
+    [InlineData("postgres.yaml")]
     public async Task The_samples_are_accepted(string sample) =>
         (await cluster.Admin.RunAsync(
             "apply", "--dry-run=server", "-n", "default", "-f", Path.Combine(Built.Repository, "config", "samples", sample)))
