@@ -35,7 +35,7 @@ export CONFIGURATION TESTS FILTER JOBS SCENARIO
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos scale images manifests crds e2e clean
+.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos memory scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -52,7 +52,7 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: faults simulate powercut fuzz chaos e2e ## Long runs: faults, simulate, powercut, fuzz, chaos, e2e (root)
+verify: faults simulate powercut fuzz chaos memory e2e ## Long runs: faults, simulate, powercut, fuzz, chaos, memory, e2e (root)
 
 faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
 	@TESTS=faults JOBS=3 eng/test.sh
@@ -83,6 +83,11 @@ chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net10.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net10.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
+
+memory: deps build ## Write to a claim on an emulated node that has no free memory (root)
+	@eng/precompile.sh
+	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
+		-noColor -noLogo -showLiveOutput -explicit only
 
 scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)

@@ -46,6 +46,7 @@ prometheus          promtool
 etcd-server         etcd
 faketime            faketime
 xfsprogs            mkfs.xfs
+socat               socat
 LIST
 }
 
@@ -57,7 +58,6 @@ containerd                   containerd
 runc                         runc
 containernetworking-plugins  /usr/lib/cni/bridge
 conntrack                    conntrack
-socat                        socat
 ethtool                      ethtool
 catatonit                    catatonit
 mmdebstrap                   mmdebstrap

@@ -17,13 +17,21 @@ public sealed class AgentCluster : IAsyncLifetime
 
     internal AgentUnderTest Agent => Cluster["a"];
 
+    /// <summary>A command that runs node "a" elsewhere, with its keeper. It gets the agent's command line.</summary>
+    internal IReadOnlyList<string> Launcher { get; set; } = [];
+
     public async ValueTask InitializeAsync()
     {
         await api.InitializeAsync();
         await api.Server.CreateAsync("/api/v1/namespaces", Namespace);
-        await Node.StartKeeperAsync();
-        await Node.StartToolsAsync();
+        if (Launcher.Count == 0)
+        {
+            await Node.StartKeeperAsync();
+            await Node.StartToolsAsync();
+        }
+
         Cluster = await ColoCluster.StartAsync(api.Server, Namespace, "b");
+        Cluster.Launcher = Launcher;
         await Cluster.AddNodeAsync(
             "a", "--csi-kubelet-directory", Node.Options.KubeletDirectory, "--csi-run-directory", Node.Options.RunDirectory);
         @operator = Cluster.StartOperator("--csi");
@@ -39,7 +47,7 @@ public sealed class AgentCluster : IAsyncLifetime
 
     /// <summary>Creates a volume, and a pod on node "a" that uses its claim.</summary>
     /// <param name="primary">The node of the primary.</param>
-    internal async Task<Claim> CreateAsync(string kind, string primary = "a")
+    internal async Task<Claim> CreateAsync(string kind, string primary = "a", long? mebibytes = null)
     {
         string name = Claim.NewName();
         await Cluster.Admin.ApplyAsync(
@@ -48,7 +56,7 @@ public sealed class AgentCluster : IAsyncLifetime
             kind: ReplicatedVolume
             metadata: {name: {{name}}, namespace: {{Namespace}}, annotations: {colo.dev/claim: {{Namespace}}/{{name}} } }
             spec:
-              size: {{(kind == "xfs" ? 304 : 64)}}Mi
+              size: {{mebibytes ?? (kind == "xfs" ? 304 : 64)}}Mi
               mode: HighAvailability
               placement: {primaryNode: {{Cluster.Node(primary)}} }
               failover: {policy: Manual}

@@ -43,7 +43,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     public int ToolsPid => tools!.Pid;
 
-    private static string KeeperProgram => Built.Program("Colo.Keeper", "colo-keeper");
+    public static string KeeperProgram => Built.Program("Colo.Keeper", "colo-keeper");
 
     private string Devices => Path.Combine(Options.RunDirectory, "devices");
 

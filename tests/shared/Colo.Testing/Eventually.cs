@@ -5,11 +5,18 @@ namespace Colo.Testing;
 /// <summary>Waits for a condition. The timeout only detects hangs and says nothing about speed.</summary>
 public static class Eventually
 {
-    private static readonly TimeSpan Bound = TimeSpan.FromSeconds(60);
+    private static readonly AsyncLocal<TimeSpan?> OwnBound = new();
     private static readonly TimeSpan ShortestPause = TimeSpan.FromMilliseconds(10);
 
     /// <summary>The pause grows with the wait, because polling takes CPU time from the processes that the test waits for.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(150);
+
+    /// <summary>A test that sets it changes only its own waits.</summary>
+    public static TimeSpan Bound
+    {
+        get => OwnBound.Value ?? TimeSpan.FromSeconds(60);
+        set => OwnBound.Value = value;
+    }
 
     public static async Task TrueAsync(Func<Task<bool>> condition, string what)
     {

@@ -24,6 +24,9 @@ public sealed class ColoCluster : IAsyncDisposable
 
     public string OperatorKubeconfig { get; private set; } = "";
 
+    /// <summary>The <see cref="AgentUnderTest.Launcher"/> of the nodes that are added from now on.</summary>
+    public IReadOnlyList<string> Launcher { get; set; } = [];
+
     public IReadOnlyDictionary<string, AgentUnderTest> Agents => agents;
 
     /// <summary>Appends the namespace, because tests share the API server and node names are global.</summary>
@@ -60,7 +63,11 @@ public sealed class ColoCluster : IAsyncDisposable
         string name = Node(letter);
         await Server.CreateAsync("/api/v1/nodes", name, new JsonObject { ["kubernetes.io/hostname"] = name });
         string[] arguments = ["--kubeconfig", kubeconfig, "--kubernetes-namespace", Namespace, .. extra];
-        AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree()) { Clock = clock };
+        AgentUnderTest agent = new(name, directory.File(letter), arguments, grpcPort: LoopbackPort.FindFree())
+        {
+            Clock = clock,
+            Launcher = Launcher,
+        };
         agents[name] = agent;
         agent.Launch();
         return agent;

@@ -2,11 +2,13 @@ using Colo.Testing.Local;
 
 namespace Colo.Testing.Qemu;
 
-/// <summary>The distribution's kernel, and an initramfs with busybox, the virtio modules and guest-init.sh.</summary>
+/// <summary>The distribution's kernel, and an initramfs with busybox, the virtio modules and an init script.</summary>
 public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
 {
     /// <summary>Uses the newest kernel in /boot and prefers cloud kernels.</summary>
-    public static async Task<GuestInitramfs> BuildAsync(TempDirectory directory)
+    /// <param name="init">The default is guest-init.sh.</param>
+    /// <param name="drivers">The modules that the script loads, besides those for a virtio disk.</param>
+    public static async Task<GuestInitramfs> BuildAsync(TempDirectory directory, string? init = null, string drivers = "")
     {
         string kernel = Directory.GetFiles("/boot", "vmlinuz-*")
             .OrderByDescending(path => path.Contains("cloud", StringComparison.Ordinal))
@@ -14,7 +16,7 @@ public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
             .FirstOrDefault() ?? throw new FileNotFoundException("no /boot/vmlinuz-*: the guest needs a kernel (make deps)");
         string version = Path.GetFileName(kernel)["vmlinuz-".Length..];
         string root = Directory.CreateDirectory(directory.File("initramfs")).FullName;
-        string init = Path.Combine(Built.Repository, "tests", "shared", "Colo.Testing", "Qemu", "guest-init.sh");
+        init ??= Path.Combine(Built.Repository, "tests", "shared", "Colo.Testing", "Qemu", "guest-init.sh");
         string image = directory.File("initramfs.cpio.gz");
 
         (await Tool.BashAsync(
@@ -26,7 +28,7 @@ public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
             install -m 755 {init} init
             # What modprobe would load, in that order; a driver that is built in is not listed. modinfo unpacks nothing, insmod of
             # busybox takes .ko only, so packed modules are unpacked here.
-            for driver in virtio_pci virtio_blk ext4; do
+            for driver in virtio_pci virtio_blk ext4 {drivers}; do
               modprobe -S {version} --show-depends $driver | awk '$1 == "insmod" {"{ print $2 }"}'
             done | awk '!seen[$0]++' | while read -r module; do
               name=$(basename "$module"); name=${"{name%.xz}"}; name=${"{name%.zst}"}

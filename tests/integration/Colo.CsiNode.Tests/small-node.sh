@@ -1,0 +1,96 @@
+#!/bin/busybox sh
+# small-node.sh KERNEL INITRAMFS KEEPER CSI_PORT AGENT [ARGUMENT...]
+#
+# Runs an agent and its keeper in an emulated machine with little memory. The machine sees this machine's files read-only. Its 127.0.0.1 is
+# this machine's, and the agent's ports are forwarded, so the agent's command line is the same as outside. The output is its console.
+#
+# The same file is the machine's init. When a volume is published at KUBELET/pods/starved, it starves the machine and prints "RESULT ...".
+set -eu
+readonly memory_mib=640 load_seconds=60
+
+option() {
+  name=$1
+  shift
+  while [ "$1" != "$name" ]; do shift; done
+  echo "$2"
+}
+
+ports() { for word in "$@"; do case $word in 127.0.0.1:*) echo "${word#*:}" ;; esac; done; }
+
+host() {
+  kernel=$1 initramfs=$2 work=$(dirname "$2") kubelet=$(option --csi-kubelet-directory "$@")
+  shift 2
+  printf '%s\n' "export DOTNET_ROOT=${DOTNET_ROOT:-$(dirname "$(realpath "$(command -v dotnet)")")}" "set -- $*" >"$work/arguments"
+  truncate -s 4G "$work/pool.img"
+  /sbin/mkfs.ext4 -q "$work/pool.img"
+  mkdir -p "$kubelet/plugins/csi.colo.dev"
+  setpriv --pdeathsig KILL socat "UNIX-LISTEN:$kubelet/plugins/csi.colo.dev/csi.sock,fork" "TCP:127.0.0.1:$2" &
+  /usr/lib/qemu/virtiofsd --socket-path="$work/files.sock" --rlimit-nofile=0 -o source=/,cache=always,sandbox=chroot,log_level=err &
+  until [ -S "$work/files.sock" ]; do sleep 0.1; done
+  exec qemu-system-x86_64 -accel tcg -cpu max -m $memory_mib -nodefaults -no-user-config -no-reboot -display none -serial stdio \
+    -object memory-backend-memfd,id=memory,size=${memory_mib}M,share=on -machine q35,memory-backend=memory \
+    -chardev "socket,id=files,path=$work/files.sock" -device vhost-user-fs-pci,chardev=files,tag=host \
+    -netdev "user,id=net$(for port in "$2" $(ports "$@"); do printf ,hostfwd=tcp:127.0.0.1:%s-:%s "$port" "$port"; done)" \
+    -device virtio-net-pci,netdev=net -drive "file=$work/pool.img,format=raw,if=virtio,cache=unsafe" \
+    -kernel "$kernel" -initrd "$initramfs" -append "console=ttyS0 quiet panic=-1 mitigations=off script=$0 work=$work" </dev/null
+}
+
+init() {
+  /bin/busybox --install -s /bin
+  while read -r module; do insmod "/modules/$module"; done </modules/order
+  mkdir /host /shm
+  mount -t virtiofs -o ro host /host
+  mount --bind /host/dev/shm /shm
+  mount -t devtmpfs dev /host/dev
+  mkdir /host/dev/shm
+  mount --move /shm /host/dev/shm
+  exec switch_root /host /bin/sh "$script" node
+}
+
+node() {
+  export PATH=/usr/sbin:/usr/bin HOME=/run DOTNET_EnableDiagnostics=0 DOTNET_EnableWriteXorExecute=0 DOTNET_TieredPGO=0
+  mount -t proc proc /proc
+  mount -t sysfs sys /sys
+  mount -t tmpfs run /run
+  modprobe -a loop virtio_net
+  . "$work/arguments"
+  keeper=$1 csi_port=$2 kubelet=$(option --csi-kubelet-directory "$@") run=$(option --csi-run-directory "$@")
+  shift 2
+  mount /dev/vda "$(dirname "$(option --socket-directory "$@")")"
+  mount -t tmpfs node "$(dirname "$kubelet")"
+
+  ip link set lo up
+  ip address add 10.0.2.15/24 dev eth0
+  ip link set eth0 up
+  echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
+  iptables -t nat -A OUTPUT -p tcp -d 127.0.0.1 -j DNAT --to-destination 10.0.2.2
+  iptables -t nat -A POSTROUTING -o eth0 -j SNAT --to-source 10.0.2.15
+  iptables -t nat -A PREROUTING -p tcp -j DNAT --to-destination 127.0.0.1
+
+  "$keeper" "$run/keeper/devices.sock" &
+  "$keeper" tools "$run/keeper/tools.sock" &
+  "$@" &
+  socat "TCP-LISTEN:$csi_port,bind=127.0.0.1,fork" "UNIX:$kubelet/plugins/csi.colo.dev/csi.sock" &
+  until volume=$(grep -o "$kubelet/pods/starved/[^ ]*" /proc/mounts); do sleep 2; done
+  starve "$volume"
+  wait
+}
+
+# Two programs dirty the page cache, and a third takes all available memory again and again. fio measures direct writes meanwhile.
+starve() {
+  cd "$1"
+  dd if=/dev/zero of=probe bs=1M count=4 conv=fsync status=none
+  for file in first second; do
+    timeout $load_seconds sh -c "while dd if=/dev/zero of=$file bs=1M count=400 status=none; do :; done; echo 'a write failed'" &
+  done
+  timeout $load_seconds choom -n 1000 -- sh -c 'while :; do
+    dd if=/dev/zero of=/dev/null count=8 status=none bs="$(awk "/MemAvailable/ { print \$2 }" /proc/meminfo)K"; done' &
+  fio --name=probe --filename=probe --rw=randwrite --direct=1 --thinktime=50ms --time_based --runtime=$load_seconds --thread \
+    --output-format=json >/run/fio.json
+  sync .
+  dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' || true
+  echo "RESULT $(jq -c --argjson stalls "$(awk '/^allocstall/ { n += $2 } END { print n }' /proc/vmstat)" \
+    '.jobs[0] | {error, writes: .write.total_ios, longestSeconds: (.write.clat_ns.max / 1e9), memoryStalls: $stalls}' /run/fio.json)"
+}
+
+if [ $$ != 1 ]; then host "$@"; elif [ "${1:-}" = node ]; then node; else init; fi
