@@ -10,7 +10,7 @@ namespace Colo.Benchmarks;
 /// <summary>Runs the experiments and writes the report.</summary>
 internal static class BenchCommand
 {
-    private static readonly string[] Experiments = ["replicated", "unreplicated", "resynced", "first-touch", "pause"];
+    private static readonly string[] Experiments = ["replicated", "unreplicated", "resynced", "pod", "first-touch", "pause"];
 
     public static void AddTo(RootCommand root)
     {
@@ -69,6 +69,11 @@ internal static class BenchCommand
                 FioJob[] smallWrites = [.. FioJob.All.Where(job => job.ReadWrite == "randwrite")];
                 steady.AddRange(
                     await SteadyState.RunAsync("resynced", StackRecipes.Resynced, medium, smallWrites, plan.Rounds, plan, progress));
+            }
+
+            if (experiments.Contains("pod") && medium == Medium.Tmpfs)
+            {
+                steady.AddRange(await InAPod.RunAsync(jobs, plan, progress));
             }
 
             if (experiments.Contains("first-touch"))

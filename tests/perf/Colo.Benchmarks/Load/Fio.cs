@@ -6,7 +6,7 @@ using Colo.Testing;
 namespace Colo.Benchmarks.Load;
 
 /// <summary>
-/// Runs fio's NBD engine against a stack, and measures what the stack's processes used meanwhile. No ramp time: fio leaves the
+/// Runs fio against a stack, and measures what the stack's processes used meanwhile. No ramp time: fio leaves the
 /// ramp out of its counts but the servers' CPU clock does not, and CPU per request would come out too high.
 /// </summary>
 internal static class Fio
@@ -17,7 +17,7 @@ internal static class Fio
         try
         {
             ServerUsage before = ServerUsage.Of(stack.ServerPids);
-            ToolResult run = await Tool.RunAsync("fio", Arguments(stack.Target, job, extent, output));
+            ToolResult run = await Tool.RunAsync("fio", Arguments(stack.FioTarget, job, extent, output));
             ServerUsage after = ServerUsage.Of(stack.ServerPids);
             run.EnsureSuccess();
             return Parse(await File.ReadAllTextAsync(output), before, after, $"{job.Name} on {stack.Name}: {run.Output} {run.Error}");
@@ -28,11 +28,11 @@ internal static class Fio
         }
     }
 
-    private static List<string> Arguments(NbdTarget target, FioJob job, FioExtent extent, string output)
+    private static List<string> Arguments(IReadOnlyList<string> target, FioJob job, FioExtent extent, string output)
     {
         List<string> arguments =
         [
-            "--name=load", "--ioengine=nbd", $"--uri={target.Uri}", $"--rw={job.ReadWrite}",
+            "--name=load", .. target, $"--rw={job.ReadWrite}",
             Number("bs", job.BlockBytes), Number("iodepth", job.Depth), Number("size", extent.SpanBytes),
             "--output-format=json", $"--output={output}",
         ];

@@ -41,7 +41,9 @@ internal static class Tables
                 Number(result.Median.P99Microseconds, 0),
                 Number(result.Median.ServerCpuMicrosecondsPerRequest, 1),
                 Number(result.PeakRssBytes / (double)(1 << 20), 0),
-                ratio is null ? "" : $"{Number(ratio.Rate, 2)}x at {Number(ratio.CpuPerRequest, 2)}x CPU");
+                ratio is null ? ""
+                    : result.Median.ServerCpuMicrosecondsPerRequest == 0 ? $"{Number(ratio.Rate, 2)}x"
+                    : $"{Number(ratio.Rate, 2)}x at {Number(ratio.CpuPerRequest, 2)}x CPU");
             last = result.Job.Name;
         }
 

@@ -6,19 +6,27 @@ internal sealed record NbdTarget(string Socket, string Export)
     public string Uri => $"nbd+unix:///{Export}?socket={Socket}";
 }
 
-/// <summary>The server processes that serve one disk over NBD.</summary>
+/// <summary>The server processes that serve one disk.</summary>
 internal interface IStack : IAsyncDisposable
 {
     string Name { get; }
 
-    NbdTarget Target { get; }
+    /// <summary>The arguments with which fio reaches the disk.</summary>
+    IReadOnlyList<string> FioTarget { get; }
 
     /// <summary>Every process whose CPU and memory belong to serving this disk.</summary>
     IReadOnlyList<int> ServerPids { get; }
 }
 
+internal interface INbdStack : IStack
+{
+    NbdTarget Target { get; }
+
+    IReadOnlyList<string> IStack.FioTarget => ["--ioengine=nbd", $"--uri={Target.Uri}"];
+}
+
 /// <summary>A stack whose writes go to two disks, and whose secondary buffers what a checkpoint drops.</summary>
-internal interface IReplicatedStack : IStack
+internal interface IReplicatedStack : INbdStack
 {
     /// <summary>The guest must be stopped during a checkpoint: QEMU 7.2's secondary aborts when a write meets it.</summary>
     bool NeedsStoppedGuest { get; }

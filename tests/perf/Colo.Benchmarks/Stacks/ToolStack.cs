@@ -4,7 +4,7 @@ using Colo.Testing.Qemu;
 namespace Colo.Benchmarks.Stacks;
 
 /// <summary>An NBD server that is one foreign program over one raw file.</summary>
-internal abstract class ToolStack(string name, RunningTool tool, NbdTarget target) : IStack
+internal abstract class ToolStack(string name, RunningTool tool, NbdTarget target) : INbdStack
 {
     public const string Export = "disk";
 

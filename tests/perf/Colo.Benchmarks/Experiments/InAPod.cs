@@ -1,0 +1,67 @@
+using Colo.Benchmarks.Load;
+using Colo.Benchmarks.Report;
+using Colo.Benchmarks.Stacks;
+using Colo.CsiNode.Tests;
+using Colo.Testing;
+
+namespace Colo.Benchmarks.Experiments;
+
+/// <summary>Compares a claim, as its pod sees it, with a loop device on a local file. Both are on tmpfs.</summary>
+internal static class InAPod
+{
+    public static async Task<IReadOnlyList<SteadyResult>> RunAsync(IReadOnlyList<FioJob> jobs, BenchPlan plan, Action<string> progress)
+    {
+        if (!Environment.IsPrivilegedProcess)
+        {
+            Console.Error.WriteLine("The experiment 'pod' is skipped, because it needs root.");
+            return [];
+        }
+
+        await using AgentCluster cluster = new();
+        await cluster.InitializeAsync();
+        List<SteadyResult> results = [];
+        foreach (string kind in (string[])["block", "ext4"])
+        {
+            StackRecipe<DeviceStack>[] recipes =
+            [
+                new(StackRecipes.Ours, place => ClaimAsync(cluster, kind, place)),
+                new("local", place => LoopAsync(kind, place)),
+            ];
+            results.AddRange(await SteadyState.RunAsync($"in a pod ({kind})", recipes, Medium.Tmpfs, jobs, plan.Rounds, plan, progress));
+        }
+
+        return results;
+    }
+
+    /// <summary>Leaves room for a filesystem around fio's file.</summary>
+    private static long DeviceBytes(StackPlace place) => 2 * place.LengthBytes;
+
+    private static async Task<DeviceStack> ClaimAsync(AgentCluster cluster, string kind, StackPlace place)
+    {
+        Claim claim = await cluster.CreateAsync(kind, mebibytes: DeviceBytes(place) >> 20);
+        await claim.StartPodAsync();
+        return new(
+            StackRecipes.Ours, $"/proc/{cluster.Node.ToolsPid}/root{claim.Data()}", [.. cluster.Cluster.Agents.Values.Select(a => a.Pid)],
+            claim.StopPodAsync);
+    }
+
+    private static async Task<DeviceStack> LoopAsync(string kind, StackPlace place)
+    {
+        (string file, string mountPoint) = (place.File("disk.raw"), place.File("mount"));
+        string loop = (await Tool.BashAsync($"truncate -s {DeviceBytes(place)} {file}; losetup --find --show {file}")).EnsureSuccess();
+        loop = loop.Trim();
+        if (kind != "block")
+        {
+            (await Tool.BashAsync($"mkfs.{kind} -q {loop}; mkdir {mountPoint}; mount {loop} {mountPoint}")).EnsureSuccess();
+        }
+
+        return new("local", kind == "block" ? loop : mountPoint + "/data", [], () => Tool.BashAsync($"losetup -d {loop}; umount {loop}"));
+    }
+
+    private sealed record DeviceStack(string Name, string Path, IReadOnlyList<int> ServerPids, Func<Task> StopAsync) : IStack
+    {
+        public IReadOnlyList<string> FioTarget => ["--ioengine=libaio", "--direct=1", $"--filename={Path}"];
+
+        public ValueTask DisposeAsync() => new(StopAsync());
+    }
+}
