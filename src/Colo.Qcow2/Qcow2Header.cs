@@ -114,6 +114,16 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
     /// <summary>The header, the refcount table and the first refcount block take a cluster each. The L1 table follows.</summary>
     public static long L1OffsetOf(Geometry geometry) => 3L << geometry.ClusterBits;
 
+    /// <summary>Changes the size of the disk and of the L1 table with one write.</summary>
+    public BlockStatus WriteSize(IImageFile file)
+    {
+        Span<byte> fields = stackalloc byte[16];
+        fields.Clear();
+        BinaryPrimitives.WriteInt64BigEndian(fields, DiskBytes);
+        BinaryPrimitives.WriteInt32BigEndian(fields[12..], L1Entries);
+        return file.Write(24, fields);
+    }
+
     public byte[] ToBytes(string? backingFormat)
     {
         byte[] name = Encoding.UTF8.GetBytes(BackingFile ?? "");

@@ -80,6 +80,37 @@ public sealed partial class Qcow2Image
         }
     }
 
+    /// <summary>Enlarges a checkpoint buffer that is not open, and disposes the file. The new space is a hole.</summary>
+    /// <returns>False if the L1 table would need another cluster. By default, one cluster maps 16 TiB.</returns>
+    /// <exception cref="Qcow2Exception">The file is not a checkpoint buffer, or cannot be written.</exception>
+    public static bool TryGrow(IImageFile file, long lengthBytes)
+    {
+        using (file)
+        {
+            Qcow2Header header = Qcow2Header.Read(file);
+            if (header.WhyReadOnly is { } reason)
+            {
+                throw new Qcow2Exception(Qcow2Fault.NotWritable, file.Path, 0, $"the image is not a checkpoint buffer: {reason}");
+            }
+
+            if (lengthBytes <= header.DiskBytes)
+            {
+                return true;
+            }
+
+            long l1Entries = Math.Max(header.L1Entries, header.Geometry.L1EntriesFor(lengthBytes));
+            if (header.Geometry.ClustersFor(l1Entries * 8) > header.Geometry.ClustersFor(header.L1Entries * 8L))
+            {
+                return false;
+            }
+
+            BlockStatus status = (header with { DiskBytes = lengthBytes, L1Entries = (int)l1Entries }).WriteSize(file);
+            return status == BlockStatus.Ok
+                ? true
+                : throw new Qcow2Exception(Qcow2Fault.Io, file.Path, 0, $"the header cannot be written: {status}");
+        }
+    }
+
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         BlockStatus status = CheckWritable(offsetBytes, source.Length);

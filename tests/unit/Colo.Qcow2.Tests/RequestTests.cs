@@ -41,6 +41,29 @@ public class RequestTests
     }
 
     [Fact]
+    public async Task A_buffer_grows_within_its_L1_cluster_and_keeps_its_grains()
+    {
+        const long Largest = 16L << 40;
+        using TempDirectory directory = new(onTmpfs: true);
+        string path = directory.File("buffer.qcow2");
+        await using (Qcow2Image small = Qcow2Image.Create(ImageFile.Create(path), 1 << 20))
+        {
+            await small.WriteAsync(0, new byte[] { 1 });
+        }
+
+        Qcow2Image.TryGrow(ImageFile.Open(path), Largest + 4096).ShouldBeFalse();
+        Qcow2Image.TryGrow(ImageFile.Open(path), Largest).ShouldBeTrue();
+
+        await using (Qcow2Image grown = Qcow2Image.Open(ImageFile.Open(path)))
+        {
+            (await grown.WriteAsync(Largest - 1, new byte[] { 2 })).ShouldBe(BlockStatus.Ok);
+        }
+
+        (await Tool.RunAsync("qemu-io", "-r", "-c", "read -P 1 0 1", "-c", $"read -P 2 {Largest - 1} 1", path)).EnsureSuccess()
+            .ShouldNotContain("failed");
+    }
+
+    [Fact]
     public async Task A_disposed_image_answers_ESHUTDOWN()
     {
         Qcow2Image image = Create(new());
