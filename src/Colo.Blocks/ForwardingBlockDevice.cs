@@ -2,7 +2,7 @@ namespace Colo.Blocks;
 
 public abstract class ForwardingBlockDevice(IBlockDevice inner) : IBlockDevice
 {
-    public long LengthBytes => inner.LengthBytes;
+    public virtual long LengthBytes => inner.LengthBytes;
 
     public DeviceCapabilities Capabilities => inner.Capabilities;
 

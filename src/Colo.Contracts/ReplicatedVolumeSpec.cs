@@ -8,7 +8,7 @@ namespace Colo.Contracts;
 /// <summary>Desired state of a volume.</summary>
 public sealed record ReplicatedVolumeSpec
 {
-    /// <summary>Size of the disk, such as 20Gi.</summary>
+    /// <summary>Size of the disk, such as 20Gi. Raise it to grow the disk while it is in use.</summary>
     [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 

@@ -56,7 +56,10 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The nodes that may use the volume as a block device. Absent if there are none.</summary>
     public IReadOnlyList<VolumeConsumer>? Consumers { get; init; }
 
-    /// <summary>Size of the disk. Absent until the disk is created.</summary>
+    /// <summary>Target of the latest growth, if there was one. A smaller replica grows to this size before it takes over.</summary>
+    public long? MinSizeBytes { get; init; }
+
+    /// <summary>Actual size of the disk. It is below spec.size until a growth is done. Absent until the disk is created.</summary>
     public ByteQuantity? Size { get; init; }
 
     /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>

@@ -33,7 +33,7 @@ public static partial class VolumeRules
     public const long MaxSizeBytes = 64L << 40;
 
     /// <summary>Copy-before-write works in grains of this size. A partial grain at the end would need its own code.</summary>
-    private const int GrainBytes = 4096;
+    public const int GrainBytes = 4096;
 
     public static IReadOnlyList<VolumeRule> All { get; } =
     [
@@ -64,14 +64,19 @@ public static partial class VolumeRules
         },
     ];
 
-    /// <summary>The size may be corrected until the operator has placed the volume. After that it must be the size of the disk.</summary>
+    /// <summary>
+    /// The size may be corrected until the operator has placed the volume. After that it must not be below the size that the disk has or
+    /// is growing to. In C#, the caller passes that size in the old spec.
+    /// </summary>
     public static VolumeChangeRule SizeChange { get; } = new(
         "size",
         "self.spec.size == oldSelf.spec.size || " + Cel.SameQuantity("self.spec.size", "oldSelf.spec.size")
-            + " || !has(self.status) || (has(self.status.size) ? " + Cel.SameQuantity("self.spec.size", "self.status.size")
+            + " || !has(self.status) || (has(self.status.size) ? "
+            + $"{Cel.Quantity("self.spec.size")}.compareTo({Cel.Quantity("self.status.size")}) >= 0 && (!has(self.status.minSizeBytes) || "
+            + $"{Cel.Quantity("self.spec.size")}.compareTo(quantity('0').add(self.status.minSizeBytes)) >= 0)"
             + " : !has(self.status.currentPrimary) || self.status.currentPrimary == '')",
-        "cannot be changed by this version, except back to the size of the disk",
-        (old, now) => now.Size == old.Size);
+        "cannot be set below the size of the disk, nor be changed while the disk is being created",
+        (old, now) => now.Size.Bytes >= old.Size.Bytes);
 
     public static IReadOnlyList<VolumeChangeRule> Changes { get; } =
     [

@@ -15,7 +15,12 @@ public sealed class IdentityService : Identity.IdentityBase
         GetPluginCapabilitiesRequest request, ServerCallContext context) =>
         Task.FromResult(new GetPluginCapabilitiesResponse
         {
-            Capabilities = { Capability(ServiceType.ControllerService), Capability(ServiceType.VolumeAccessibilityConstraints) },
+            Capabilities =
+            {
+                Capability(ServiceType.ControllerService),
+                Capability(ServiceType.VolumeAccessibilityConstraints),
+                new PluginCapability { VolumeExpansion = new() { Type = PluginCapability.Types.VolumeExpansion.Types.Type.Online } },
+            },
         });
 
     public override Task<ProbeResponse> Probe(ProbeRequest request, ServerCallContext context) =>

@@ -60,7 +60,7 @@ internal sealed class NodeService(AgentOptions options, StagedVolumes volumes) :
     /// <remarks>Without VOLUME_MOUNT_GROUP, the kubelet applies a pod's fsGroup itself.</remarks>
     public override Task<NodeGetCapabilitiesResponse> NodeGetCapabilities(NodeGetCapabilitiesRequest request, ServerCallContext context)
     {
-        Rpc[] supported = [Rpc.StageUnstageVolume, Rpc.GetVolumeStats, Rpc.VolumeCondition, Rpc.SingleNodeMultiWriter];
+        Rpc[] supported = [Rpc.StageUnstageVolume, Rpc.GetVolumeStats, Rpc.VolumeCondition, Rpc.SingleNodeMultiWriter, Rpc.ExpandVolume];
         return Task.FromResult(new NodeGetCapabilitiesResponse
         {
             Capabilities = { supported.Select(type => new NodeServiceCapability { Rpc = new() { Type = type } }) },
@@ -104,6 +104,14 @@ internal sealed class NodeService(AgentOptions options, StagedVolumes volumes) :
         request.VolumePath.Length == 0
             ? throw Invalid("volume_path is missing.")
             : volumes.StatsAsync(ParseName(request.VolumeId), request.VolumePath, context.CancellationToken);
+
+    /// <remarks>The path is not used. A volume has one device on a node, and the kubelet's versions name it by different paths.</remarks>
+    public override async Task<NodeExpandVolumeResponse> NodeExpandVolume(NodeExpandVolumeRequest request, ServerCallContext context)
+    {
+        string name = request.VolumePath.Length == 0 ? throw Invalid("volume_path is missing.") : ParseName(request.VolumeId);
+        using CancellationTokenSource wait = LimitWait(context);
+        return new() { CapacityBytes = await volumes.ExpandAsync(name, request.CapacityRange?.RequiredBytes ?? 0, wait.Token) };
+    }
 
     /// <summary>Ends before the caller's deadline, so that the caller receives the reason instead of a timeout.</summary>
     private static CancellationTokenSource LimitWait(ServerCallContext context)

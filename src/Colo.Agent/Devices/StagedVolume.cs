@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Colo.Agent.Volumes;
+using Colo.Blocks;
 using Colo.Linux;
 
 namespace Colo.Agent.Devices;
@@ -30,6 +31,9 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     public StageState State => state;
 
     public IVolumeFront Front => front;
+
+    /// <summary>The front with the stored size. So the next agent never resumes a device with a smaller front.</summary>
+    public IBlockDevice Disk => new StoredSizeDisk(this);
 
     /// <summary>When the kubelet last tried to stage the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
@@ -99,6 +103,11 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
             log.DeviceLost(Path.GetFileNameWithoutExtension(file), $"{file} is damaged: {e.Message}");
             return null;
         }
+    }
+
+    private sealed class StoredSizeDisk(StagedVolume volume) : ForwardingBlockDevice(volume.Front)
+    {
+        public override long LengthBytes => volume.State.Front.LengthBytes;
     }
 }
 

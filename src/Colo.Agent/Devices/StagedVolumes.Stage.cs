@@ -124,8 +124,9 @@ internal sealed partial class StagedVolumes
             throw new IOException(volume.Obstacle ?? $"its first block cannot be read ({status})");
         }
 
-        await volume.StoreAsync(volume.State with { Front = volume.State.Front with { Token = granted } });
-        await devices.AttachAsync(name, volume.Front, (long)options.MaxDirtyMib << 20);
+        FrontSpec front = volume.State.Front with { Token = granted, LengthBytes = volume.Front.LengthBytes };
+        await volume.StoreAsync(volume.State with { Front = front });
+        await devices.AttachAsync(name, volume.Disk, (long)options.MaxDirtyMib << 20);
         SuspendIfStopping(volume);
         return devices.Find(name) ?? throw new IOException("another program has detached its loop device");
     }
@@ -144,7 +145,7 @@ internal sealed partial class StagedVolumes
         }
 
         string filesystem = request.Filesystem;
-        FormatMark mark = new(volume.Front, volume.State.Front.Uid);
+        FormatMark mark = new(volume.Disk, volume.State.Front.Uid);
         if (await mark.MayFormatAsync())
         {
             await FormatAsync(mark, device, request);

@@ -93,7 +93,7 @@ internal sealed partial class StagedVolumes(
         string reason = "the keeper does not hold it";
         try
         {
-            if (await devices.TryResumeAsync(volume.State.Device, volume.Front))
+            if (await devices.TryResumeAsync(volume.State.Device, volume.Disk))
             {
                 SuspendIfStopping(volume);
                 return;

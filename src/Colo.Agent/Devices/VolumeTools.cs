@@ -73,6 +73,35 @@ internal sealed class VolumeTools(string socketPath, string key)
         await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend(defaults)), device.Path, path);
     }
 
+    /// <summary>Makes a loop device as large as its file.</summary>
+    public async Task GrowDeviceAsync(LoopDevice device, long lengthBytes)
+    {
+        // Older kernels use the file size that they have cached. Asking for the file's inode makes them read its attributes again.
+        await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
+        await RunAsync("losetup", "--set-capacity", device.Path);
+        if (device.LengthBytes < lengthBytes)
+        {
+            throw Error(StatusCode.Internal, $"{device.Path} has kept its size of {device.LengthBytes} bytes. Restart the pod.");
+        }
+    }
+
+    /// <summary>The filesystem must be mounted. The kernel then grows it through its journal.</summary>
+    public async Task GrowExt4Async(LoopDevice device)
+    {
+        ToolReply reply = await TryRunAsync("resize2fs", device.Path);
+        if (reply.ExitCode != 0 && reply.Error.Contains("Permission denied", StringComparison.Ordinal))
+        {
+            throw Error(
+                StatusCode.FailedPrecondition,
+                "The kernel grows a mounted ext4 only if it has no errors and the keeper's pod has the capability CAP_SYS_RESOURCE: "
+                + Quote(reply));
+        }
+
+        Require("resize2fs", reply);
+    }
+
+    public Task GrowXfsAsync(string path) => RunAsync("xfs_growfs", "-d", path);
+
     public async Task BindDirectoryAsync(string source, string target, bool isReadOnly)
     {
         await RunAsync("mkdir", "-p", target);

@@ -9,7 +9,8 @@ using Colo.Linux;
 namespace Colo.Agent.Pools;
 
 public sealed record PoolHealth(
-    string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes);
+    string Name, string Directory, bool IsHealthy, string Message, TimeSpan Latency, long FreeBytes, long TotalBytes,
+    long MaxFileBytes = 0);
 
 /// <summary>
 /// Periodically writes and syncs a few bytes in each pool, with a timeout, so that hung storage does not look healthy. A pool has at most
@@ -117,7 +118,9 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
             Directory.CreateDirectory(directory);
             Write(directory);
             DriveInfo drive = new(directory);
-            return new(name, directory, true, "", Stopwatch.GetElapsedTime(start), drive.AvailableFreeSpace, drive.TotalSize);
+            return new(
+                name, directory, true, "", Stopwatch.GetElapsedTime(start), drive.AvailableFreeSpace, drive.TotalSize,
+                FileSizeLimit.Of(Path.Combine(directory, FileName)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

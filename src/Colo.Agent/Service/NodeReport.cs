@@ -51,6 +51,7 @@ public sealed class NodeReport(
             ProbeLatency = p.Latency.ToDuration(),
             FreeBytes = p.FreeBytes,
             TotalBytes = p.TotalBytes,
+            MaxFileBytes = p.MaxFileBytes,
             ProvisionedBytes = volumes.ProvisionedBytes(p.Name),
         }));
         return node;

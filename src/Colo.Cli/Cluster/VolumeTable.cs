@@ -51,7 +51,7 @@ internal static class VolumeTable
             new(status.CurrentSecondary),
             new(Sync(status), status.SecondaryState == SecondaryState.InSync ? new Style(Color.Green) : new Style(Color.Yellow)),
             new(status.Checkpoint?.LastTime is { } last ? Age.Span(now - last) : "-"),
-            new(read.Spec.Size.ToString()),
+            new((status.Size ?? read.Spec.Size).ToString()),
             age,
         ];
     }

@@ -39,12 +39,12 @@ internal static class UpCommand
         string binary = AgentBinary.Find();
 
         // Reject an invalid manifest before anything is created.
-        LocalState state = Merge(LocalState.Load(layout), asked, restart);
+        LocalState state = Merge(layout, LocalState.Load(layout), asked, restart);
         using (await InstallationLock.TakeAsync(layout, token))
         {
             // Another `up` may have added a volume meanwhile.
             LocalState? known = LocalState.Load(layout);
-            state = Merge(known, asked, restart);
+            state = Merge(layout, known, asked, restart);
             bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
             await StartAsync(layout, state, binary, foreground, hasNewPool, token);
         }
@@ -55,7 +55,7 @@ internal static class UpCommand
         }
 
         IReadOnlyList<VolumeReport>? ready = await new VolumeWaiter(layout, Console.Error).UntilAsync(
-            null, status => status.Phase == VolumePhase.Protected, timeout, token);
+            null, status => status.Phase == VolumePhase.Protected && Unapplied(status, UnappliedSpec.Growing) is null, timeout, token);
         if (ready is null)
         {
             ControlReply? last = await new ControlClient(layout).TryAskAsync(new ControlRequest("status"), token);
@@ -67,7 +67,15 @@ internal static class UpCommand
         }
 
         Announce(ready);
-        return ExitCode.Ok;
+        string[] refusals =
+        [
+            .. from report in ready
+               where asked.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
+               let refusal = Unapplied(report.Volume.Status!, UnappliedSpec.CannotGrow)
+               where refusal is not null
+               select $"{report.Volume.Metadata.Name}: {refusal.Message}",
+        ];
+        return refusals.Length == 0 ? ExitCode.Ok : throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, refusals));
     }
 
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
@@ -136,7 +144,7 @@ internal static class UpCommand
         return volumes;
     }
 
-    private static LocalState Merge(LocalState? known, List<ReplicatedVolume> asked, bool restart)
+    private static LocalState Merge(LocalLayout layout, LocalState? known, List<ReplicatedVolume> asked, bool restart)
     {
         if (known is null && asked.Count == 0)
         {
@@ -156,12 +164,20 @@ internal static class UpCommand
                 continue;
             }
 
-            if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(volumes[at].Manifest.Spec, volume.Spec)) is { } broken)
+            LocalVolume old = volumes[at];
+            ReplicatedVolumeSpec reached = old.Manifest.Spec;
+            if (volume.Spec.Size != old.Manifest.Spec.Size)
+            {
+                old = old with { FirstSize = old.FirstSize ?? reached.Size };
+                reached = reached with { Size = new(Math.Max(old.FirstSize.Value.Bytes, GrownBytes(layout, old))) };
+            }
+
+            if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(reached, volume.Spec)) is { } broken)
             {
                 throw new CommandException(ExitCode.Usage, $"{volume.Metadata.Name}: spec.{broken.Path} {broken.Message}");
             }
 
-            volumes[at] = volumes[at] with { Manifest = volume };
+            volumes[at] = old with { Manifest = volume };
         }
 
         if (volumes.GroupBy(v => v.Name, StringComparer.Ordinal).FirstOrDefault(g => g.Count() > 1) is { } twice)
@@ -171,6 +187,12 @@ internal static class UpCommand
 
         return new LocalState(agents, volumes, restart || known is { RestartAgents: true });
     }
+
+    private static long GrownBytes(LocalLayout layout, LocalVolume volume) =>
+        new VolumeRecordFile(layout.Records, volume.Uid) { DamagedCountsAsLost = true }.Read()?.MinSizeBytes ?? 0;
+
+    private static VolumeCondition? Unapplied(ReplicatedVolumeStatus status, string reason) =>
+        status.Conditions.FirstOrDefault(c => c.Type == ConditionType.SpecApplied && c.Reason == reason);
 
     private static void Check(ReplicatedVolume volume)
     {

@@ -13,6 +13,9 @@ public sealed record LocalAgent(string Node, int MetricsPort);
 public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIntent Intent)
 {
     public string Name => Manifest.Metadata.Name;
+
+    /// <summary>The size before the first change of spec.size. Null if there was none.</summary>
+    public ByteQuantity? FirstSize { get; init; }
 }
 
 /// <summary>The content of state.json. It is replaced atomically and survives a power cut.</summary>

@@ -72,7 +72,8 @@ public static class StatusView
         Pair(grid, "UID", volume.Metadata.Uid ?? "");
         grid.AddRow(SafeText.Of("Phase:"), SafeText.Of(status.Phase.ToString(), PhaseStyle(status.Phase)));
         Pair(grid, "Reason", status.Message);
-        Pair(grid, "Size", volume.Spec.Size.ToString());
+        ByteQuantity size = volume.Status?.Size ?? volume.Spec.Size;
+        Pair(grid, "Size", size == volume.Spec.Size ? $"{size}" : $"{size} ({volume.Spec.Size} requested)");
         Pair(grid, "Mode", $"{volume.Spec.Mode}, failover {volume.Spec.Failover.Policy} to {volume.Spec.EffectiveRecoveryPoint}");
         Pair(grid, "Term", status.Term.ToString(CultureInfo.InvariantCulture));
         Pair(grid, "Primary", status.TargetPrimary == status.CurrentPrimary || status.TargetPrimary.Length == 0

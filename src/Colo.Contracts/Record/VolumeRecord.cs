@@ -18,11 +18,18 @@ public sealed record VolumeRecord
     [JsonConstructor]
     public VolumeRecord(
         string uid, long term, string primary, string secondary, SecondaryState secondaryState, long revision = 0,
-        string recordId = "", bool initialized = false, string content = "", IReadOnlyList<VolumeConsumer>? consumers = null)
+        string recordId = "", bool initialized = false, string content = "", IReadOnlyList<VolumeConsumer>? consumers = null,
+        long minSizeBytes = 0)
     {
         VolumeRecordFile.ValidateUid(uid);
         ArgumentOutOfRangeException.ThrowIfLessThan(term, 1);
         ArgumentOutOfRangeException.ThrowIfNegative(revision);
+        if (minSizeBytes is < 0 or > VolumeRules.MaxSizeBytes || minSizeBytes % VolumeRules.GrainBytes != 0)
+        {
+            throw new ArgumentOutOfRangeException(
+                nameof(minSizeBytes), minSizeBytes, $"allowed: a multiple of {VolumeRules.GrainBytes} up to {VolumeRules.MaxSize}");
+        }
+
         ArgumentException.ThrowIfNullOrEmpty(primary);
         ArgumentNullException.ThrowIfNull(secondary);
         RequireId(recordId, "record ID", nameof(recordId));
@@ -52,6 +59,7 @@ public sealed record VolumeRecord
         RecordId = recordId;
         Initialized = initialized;
         Content = content;
+        MinSizeBytes = minSizeBytes;
         Consumers = consumers ?? [];
         RequireCompatible(Consumers);
     }
@@ -84,6 +92,13 @@ public sealed record VolumeRecord
     /// older replica, because its pool was unmounted or restored from a snapshot. That replica never had this ID and must not serve.
     /// </summary>
     public string Content { get; init; }
+
+    /// <summary>
+    /// The size that the volume grows or has grown to, or 0. It is recorded before any replica grows, and never falls. A smaller replica
+    /// grows when it is prepared or promoted. So no failover yields a smaller disk than a guest has seen.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long MinSizeBytes { get; init; }
 
     /// <summary>The nodes that may use the volume through a front, oldest grant first. Only the control plane changes them.</summary>
     public IReadOnlyList<VolumeConsumer> Consumers { get; init => field = new ConsumerList(value); }
@@ -120,7 +135,7 @@ public sealed record VolumeRecord
 
     /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
     internal VolumeRecord Validated() =>
-        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers);
+        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes);
 
     private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)
     {

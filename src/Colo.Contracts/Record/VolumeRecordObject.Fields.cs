@@ -14,10 +14,11 @@ public sealed partial class VolumeRecordObject
     private const string Initialized = "initialized";
     private const string Content = "recordContent";
     private const string Consumers = "consumers";
+    private const string MinSizeBytes = "minSizeBytes";
 
     /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
     public static IReadOnlySet<string> FieldNames { get; } =
-        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers };
+        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes };
 
     /// <summary>
     /// Returns the record in a cached status, or null if it is absent or invalid. It may be outdated, so it can show that nothing needs to
@@ -34,7 +35,8 @@ public sealed partial class VolumeRecordObject
         {
             return new(
                 uid, status.Term, status.CurrentPrimary, status.CurrentSecondary, status.SecondaryState, revision,
-                status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision), status.Consumers);
+                status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision), status.Consumers,
+                status.MinSizeBytes ?? 0);
         }
         catch (ArgumentException)
         {
@@ -64,7 +66,8 @@ public sealed partial class VolumeRecordObject
                 Member(status, RecordId)?.GetString() ?? "",
                 Member(status, Initialized)?.GetBoolean() ?? false,
                 ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()),
-                Member(status, Consumers)?.EnumerateArray().Select(ParseConsumer).ToList());
+                Member(status, Consumers)?.EnumerateArray().Select(ParseConsumer).ToList(),
+                Member(status, MinSizeBytes)?.GetInt64() ?? 0);
         }
         catch (ArgumentException) when (DamagedCountsAsLost)
         {
@@ -90,6 +93,7 @@ public sealed partial class VolumeRecordObject
             [SecondaryState] = record.SecondaryState.ToString(),
             [Revision] = record.Revision,
             [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
+            [MinSizeBytes] = record.MinSizeBytes == 0 ? null : record.MinSizeBytes,
         };
         if (record.RecordId.Length > 0)
         {

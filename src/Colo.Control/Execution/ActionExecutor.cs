@@ -32,6 +32,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
                 VolumeAction.DetachSecondary detach => await DetachAsync(detach, token),
                 VolumeAction.ApplySettings apply => await ApplySettingsAsync(apply, token),
+                VolumeAction.Grow grow => await GrowAsync(grow, token),
                 VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
                 VolumeAction.FindReplica find => await FindReplicaAsync(find, token),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
@@ -64,6 +65,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeAction.AttachSecondary a => a.Node,
         VolumeAction.DetachSecondary a => a.Node,
         VolumeAction.ApplySettings a => a.Node,
+        VolumeAction.Grow a => a.Node,
         VolumeAction.UpdatePeer a => a.Node,
         VolumeAction.FindReplica a => a.Node,
         VolumeAction.Checkpoint a => a.Node,
@@ -184,6 +186,14 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         request.Create = CreatePolicy.MustExist;
         await Client(action.Node).PrepareAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} applied the changed spec");
+    }
+
+    private async Task<ActionOutcome> GrowAsync(VolumeAction.Grow action, CancellationToken token)
+    {
+        PrepareRequest request = NewPrepare(action.Term, action.Role);
+        request.Create = CreatePolicy.MustExist;
+        await Client(action.Node).PrepareAsync(request, Options(token));
+        return ActionOutcome.Success($"the disk on {action.Node} has grown");
     }
 
     private async Task<ActionOutcome> UpdatePeerAsync(VolumeAction.UpdatePeer action, VolumeObservation seen, CancellationToken token)

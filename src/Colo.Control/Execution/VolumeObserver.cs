@@ -160,15 +160,21 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             ? new ObservedReplica(agent.Node, TimeSpan.Zero) { MissingFor = MissingFor(agent.Node) }
             : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume));
         string own = view.Pool is { Length: > 0 } made ? made : pool;
-        if (agent.Status?.Pools.FirstOrDefault(p => p.Name == own) is not { Healthy: false } failing)
+        PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
+        if (probed is not { Healthy: false } failing)
         {
             poolFailingSince.Remove(agent.Node);
-            return view;
+            return probed is { MaxFileBytes: > 0 } ? view with { MaxSizeBytes = MaxSizeIn(probed, view.SizeBytes) } : view;
         }
 
         poolFailingSince.TryAdd(agent.Node, time.GetTimestamp());
         return view with { PoolFailingFor = time.GetElapsedTime(poolFailingSince[agent.Node]), PoolFault = failing.Message };
     }
+
+    /// <summary>As in placement, room is the smaller of the free and the unreserved space.</summary>
+    private static long MaxSizeIn(PoolStatus pool, long sizeBytes) => Math.Min(
+        pool.MaxFileBytes,
+        sizeBytes + Math.Clamp(Math.Min(pool.FreeBytes, pool.TotalBytes - pool.ProvisionedBytes), 0, VolumeRules.MaxSizeBytes));
 
     private TimeSpan MissingFor(string node)
     {

@@ -120,6 +120,11 @@ public static class FailoverPolicy
             return new(FailoverVerdict.Wait, $"the pool of {survivor.Node} fails its probe ({survivor.PoolFault})", point);
         }
 
+        if (survivor is { SizeBytes: > 0, MaxSizeBytes: null } && survivor.SizeBytes < record.MinSizeBytes)
+        {
+            return Refuse($"the disk on {survivor.Node} must grow first, and its agent is too old for that. Upgrade it", point);
+        }
+
         // The secondary restarted with empty buffers, so its previous content is newer than its last checkpoint.
         bool isRestarted = survivor is { State: ReplicaState.Syncing, HoldsOlder: true };
         return survivor.State switch

@@ -119,6 +119,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>0: unknown.</summary>
     public long SizeBytes { get; init; }
 
+    /// <summary>The largest size for which the replica's pool has room. Null: unknown, or the agent is too old to grow a replica.</summary>
+    public long? MaxSizeBytes { get; init; }
+
     public string? Pool { get; init; }
 
     /// <summary>How long the agent has been reachable without this replica, by the observer's clock.</summary>

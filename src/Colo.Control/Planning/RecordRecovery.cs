@@ -219,7 +219,13 @@ internal static class RecordRecovery
         }
 
         long newest = recovered.Consumers.Select(c => c.Token).Append(NewestRevision(input)).Max();
-        VolumeRecord next = rebuilt with { Term = term, Revision = newest + 1, Consumers = recovered.Consumers };
+        VolumeRecord next = rebuilt with
+        {
+            Term = term,
+            Revision = newest + 1,
+            Consumers = recovered.Consumers,
+            MinSizeBytes = MinSizeBytes(input, rebuilt),
+        };
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)
             : new VolumeAction.CreateRecord(next);
@@ -228,6 +234,11 @@ internal static class RecordRecovery
             Actions = [write],
         };
     }
+
+    /// <summary>The known records, or a copy that is larger than the new primary, show that the volume has grown.</summary>
+    private static long MinSizeBytes(VolumeInput input, VolumeRecord rebuilt) => Math.Max(
+        Math.Max(input.Record?.MinSizeBytes ?? 0, input.NewestRecord?.MinSizeBytes ?? 0),
+        input.DiskSize is { } disk && input.Replica(rebuilt.Primary)?.SizeBytes is > 0 and var own && own < disk.Bytes ? disk.Bytes : 0);
 
     /// <summary>A node that reports no replica may have a closed one: a switchover released it, or its pool was mounted late.</summary>
     private static VolumePlan Search(VolumeInput input, string message)

@@ -14,16 +14,9 @@ public static class SpecValidation
         Join(VolumeRules.All.Where(r => !r.ForNewVolumes && !r.Holds(spec)).Select(r => Say(r.Path, r.Message)));
 
     /// <summary>The settings that an existing volume ignores, or null.</summary>
-    /// <param name="diskSize">Null: not known.</param>
     /// <param name="replicas">Each replica stays in its original pool, even if the pool is renamed.</param>
-    public static UnappliedSpec? WithoutEffect(ReplicatedVolumeSpec spec, ByteQuantity? diskSize, IEnumerable<ObservedReplica> replicas)
+    public static UnappliedSpec? WithoutEffect(ReplicatedVolumeSpec spec, IEnumerable<ObservedReplica> replicas)
     {
-        VolumeChangeRule size = VolumeRules.SizeChange;
-        if (diskSize is { } made && !size.Holds(spec with { Size = made }, spec))
-        {
-            return new(UnappliedSpec.ResizeNotSupported, $"{Say(size.Path, size.Message)} ({made})");
-        }
-
         return Join([
             .. VolumeRules.All.Where(r => r.ForNewVolumes && !r.Holds(spec)).Select(r => Say(r.Path, r.Message)),
             .. replicas.Where(r => r.Pool is { Length: > 0 } pool && pool != spec.StoragePool)

@@ -38,6 +38,9 @@ public abstract record VolumeAction
     /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>
     public sealed record ApplySettings(string Node, long Term) : VolumeAction;
 
+    /// <summary>Prepares an open replica again, so that it grows to the record's size. A primary pauses its guest for that.</summary>
+    public sealed record Grow(string Node, long Term, Role Role) : VolumeAction;
+
     /// <summary>Sends the secondary's new address to a primary that is trying to reconnect.</summary>
     public sealed record UpdatePeer(string Node, long Term, string SecondaryNode) : VolumeAction;
 

@@ -25,6 +25,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
 
     public string? SpecFault { get; private init; }
 
+    public Growth? Growth { get; private init; }
+
     public UnappliedSpec? Unapplied { get; private init; }
 
     public static VolumeDiagnosis Of(VolumeInput input, VolumeRecord record)
@@ -53,7 +55,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             found = found.WithReplacementOrRebuild(input, record);
         }
 
-        return found.WithSpec(input, record);
+        return (found with { Growth = Growth.Of(input, record, primary, secondary, mayAct: urgent is null) }).WithSpec(input, record);
     }
 
     private static VolumeState? DiagnoseTakeover(
@@ -199,8 +201,9 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         string wanted = input.Spec.Placement.PrimaryNode;
         return this with
         {
+            State = Growth is { Actions.Length: > 0 } ? VolumeState.Growing : State,
             Underlying = State,
-            Unapplied = SpecValidation.WithoutEffect(input.Spec, input.ReportedDiskSize, input.Nodes) is { } ignored ? ignored
+            Unapplied = (Growth?.Progress ?? SpecValidation.WithoutEffect(input.Spec, input.Nodes)) is { } ignored ? ignored
                 : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
                 : input.PrimaryNodeBefore is { } before && before != wanted && wanted.Length > 0 && wanted != record.Primary
                     && wanted != record.Secondary

@@ -54,8 +54,11 @@ public sealed record VolumeInput(
 
     public DateTimeOffset ObservedSince { get; init; }
 
-    /// <summary>Null until an agent reports a disk. New copies get this size, so a report cannot raise it above the spec's.</summary>
-    public ByteQuantity? DiskSize => SizeUpTo(Math.Max(Spec.Size.Bytes, DiskSizeBefore?.Bytes ?? 0));
+    /// <summary>
+    /// The size of the largest copy. Null until an agent reports a disk. New copies get this size, so a report cannot raise it above the
+    /// spec's or the record's.
+    /// </summary>
+    public ByteQuantity? DiskSize => SizeUpTo(Math.Max(Spec.Size.Bytes, KnownRecord?.MinSizeBytes ?? 0));
 
     /// <summary>Not checked against the spec. Use it only in messages.</summary>
     public ByteQuantity? ReportedDiskSize => SizeUpTo(long.MaxValue);
@@ -70,7 +73,8 @@ public sealed record VolumeInput(
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);
 
     private ByteQuantity? SizeUpTo(long maxBytes) =>
-        Nodes.FirstOrDefault(n => n.SizeBytes > 0 && n.SizeBytes <= maxBytes && ReportTrust.MayBeNamed(this, n.Node)) is { } made
-            ? new ByteQuantity(made.SizeBytes)
+        Nodes.Where(n => n.SizeBytes <= maxBytes && n.SizeBytes % VolumeRules.GrainBytes == 0 && ReportTrust.MayBeNamed(this, n.Node))
+            .Select(n => n.SizeBytes).DefaultIfEmpty().Max() is var largest && largest > (DiskSizeBefore?.Bytes ?? 0)
+            ? new ByteQuantity(largest)
             : DiskSizeBefore;
 }

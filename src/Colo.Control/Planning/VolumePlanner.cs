@@ -86,6 +86,7 @@ public static class VolumePlanner
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
             VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} is waiting for access to the volume's record", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
+            VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding =>

@@ -17,6 +17,7 @@ public enum VolumeState
     PrimaryUnprepared,
     PrimaryWaiting,
     SpecInvalid,
+    Growing,
     Replacing,
     Rebuilding,
     SecondaryLost,
@@ -75,7 +76,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
 public sealed record UnappliedSpec(string Reason, string Message)
 {
     public const string InvalidSpec = "InvalidSpec";
-    public const string ResizeNotSupported = "ResizeNotSupported";
+    public const string Growing = "Growing";
+    public const string CannotGrow = "CannotGrow";
+    public const string CannotShrink = "CannotShrink";
     public const string NotSupported = "NotSupported";
     public const string NoPlacement = "NoPlacement";
     public const string NotAReplica = "NotAReplica";

@@ -16,6 +16,9 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>The path of the attached file in its own file system, as losetup shows it. Null: no file is attached.</summary>
     public string? BackingFile => ReadAttribute("loop/backing_file");
 
+    /// <summary>Opens no device. The kernel counts in sectors of 512 bytes, whatever the block size is.</summary>
+    public long LengthBytes => long.Parse(ReadAttribute("size") ?? "0", CultureInfo.InvariantCulture) * 512;
+
     private bool IsReadOnly => ReadAttribute("ro") == "1";
 
     private string WritebackSettings => string.Create(CultureInfo.InvariantCulture, $"/sys/class/bdi/7:{Number}");

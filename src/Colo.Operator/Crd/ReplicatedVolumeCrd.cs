@@ -47,7 +47,7 @@ public static class ReplicatedVolumeCrd
         Column("Secondary", "string", ".status.currentSecondary"),
         Column("Sync", "string", ".status.secondaryState", "State of the secondary."),
         Column("Checkpoint", "date", ".status.checkpoint.lastTime", "Time since the last checkpoint."),
-        Column("Size", "string", ".spec.size"),
+        Column("Size", "string", ".status.size"),
         Column("Age", "date", ".metadata.creationTimestamp"),
         Column("Mode", "string", ".spec.mode", onlyWide: true),
         Column("Pool", "string", ".spec.storagePool", onlyWide: true),

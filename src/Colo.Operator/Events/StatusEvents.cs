@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Events;
@@ -40,6 +41,11 @@ public static class StatusEvents
         {
             yield return new(
                 EventReason.Provisioned, $"{now.CurrentPrimary} serves the guest, {now.CurrentSecondary} holds the second copy");
+        }
+
+        if (now.Size?.Bytes > before.Size?.Bytes)
+        {
+            yield return new(EventReason.Grown, $"the disk has grown from {before.Size} to {now.Size}");
         }
     }
 
@@ -98,7 +104,7 @@ public static class StatusEvents
             && Condition(before, ConditionType.SpecApplied)?.Reason != unapplied.Reason)
         {
             // The Event has the condition's reason, such as InvalidSpec or NoPlacement.
-            yield return new(unapplied.Reason, unapplied.Message, IsWarning: true);
+            yield return new(unapplied.Reason, unapplied.Message, IsWarning: unapplied.Reason != UnappliedSpec.Growing);
         }
 
         if (!Holds(before, ConditionType.BufferFull) && Condition(now, ConditionType.BufferFull) is { Status: "True" } full)

@@ -6,6 +6,7 @@ public sealed record VolumeEvent(string Reason, string Message, bool IsWarning =
 public static class EventReason
 {
     public const string Provisioned = "Provisioned";
+    public const string Grown = "Grown";
     public const string Protected = "Protected";
     public const string Degraded = "Degraded";
     public const string CheckpointFailed = "CheckpointFailed";

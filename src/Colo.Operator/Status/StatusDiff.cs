@@ -40,6 +40,7 @@ public static class StatusDiff
         Initialized = null,
         RecordContent = null,
         Consumers = null,
+        MinSizeBytes = null,
         LastUpdateTime = null,
 
         // The writer sets this field, and the publisher compares it separately.
@@ -56,6 +57,7 @@ public static class StatusDiff
         Initialized = null,
         RecordContent = null,
         Consumers = null,
+        MinSizeBytes = null,
         LastUpdateTime = null,
         ObservedGeneration = null,
     };

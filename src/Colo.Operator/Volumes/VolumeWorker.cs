@@ -71,7 +71,7 @@ internal sealed class VolumeWorker(
         }
 
         session.RetryDelay = TimeSpan.Zero;
-        if (!nodes.TryReserve(session.Uid, session.Volume.Value.Spec, plan.NewCopies))
+        if (!nodes.TryReserve(session.Uid, decision.Input.SpecWithDiskSize, plan.NewCopies))
         {
             return Soon;
         }

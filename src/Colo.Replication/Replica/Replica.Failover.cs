@@ -59,6 +59,8 @@ public sealed partial class Replica
             RecoveryPoint = requested == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested,
         };
         VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
+        await GrowForPromotionAsync(record);
+        spec = spec with { SizeBytes = SizeBytes };
 
         // The node may have lost power since it was checked.
         string? loss = MayMissWrites && before.ForcedTerm != term && record!.SecondaryState == SecondaryState.InSync

@@ -28,6 +28,7 @@ public sealed partial class Replica
             Generation = lostWrites || lostCache ? environment.NewLife() : s.Generation,
         });
         (lostWrites, hasUnreportedLoss) = (false, null);
+        await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
         if (before.IsMixture)

@@ -48,7 +48,10 @@ public sealed partial class Replica
             GuardedRecordStore records = RecordsOf(spec);
             VolumeRecord? record = await RecordCheck.RequireAsync(records, spec, environment.NodeName, token);
             bool mustExist = spec.Role == Role.Primary && record is { RecordId.Length: > 0, Initialized: true };
-            created = await PrepareLockedAsync(spec, mustExist ? CreatePolicy.MustExist : policy);
+
+            // The caller may not know the size of an existing replica. Only the record changes it.
+            long sizeBytes = Math.Max(WantedBytes(record), metadata.Known is null ? spec.SizeBytes : 0);
+            created = await PrepareLockedAsync(spec with { SizeBytes = sizeBytes }, mustExist ? CreatePolicy.MustExist : policy);
             await records.StoreRevisionAsync(record);
         }
     }
@@ -72,7 +75,7 @@ public sealed partial class Replica
 
         RequireSame(known.Spec, spec, policy);
         bool sameTerm = known.Spec.Term == spec.Term;
-        if (sameTerm && IsOpen && LostFlush is null)
+        if (sameTerm && IsOpen && LostFlush is null && spec.SizeBytes == known.Spec.SizeBytes)
         {
             // A repeated call. The peer's address or a setting may have changed.
             await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
@@ -140,7 +143,6 @@ public sealed partial class Replica
     {
         string? difference =
             policy == CreatePolicy.MustBeNew ? "a replica exists"
-            : known.SizeBytes != wanted.SizeBytes ? $"the replica has size_bytes {known.SizeBytes}, not {wanted.SizeBytes}"
             : (known.Namespace, known.Name) != (wanted.Namespace, wanted.Name)
                 ? $"uid {uid} is {known.Namespace}/{known.Name}, not {wanted.Namespace}/{wanted.Name}"
             : null;
@@ -171,6 +173,7 @@ public sealed partial class Replica
 
     private async Task StoreSpecAsync(ReplicaSpec spec, bool sameTerm)
     {
+        await StoreSizeAsync(spec.SizeBytes);
         if (sameTerm)
         {
             // A promotion that lost its checkpoint before the commit began has not changed the disk. So LatestWrite is still possible.

@@ -40,6 +40,9 @@ internal static partial class ReplicaLog
     [LoggerMessage(1309, LogLevel.Warning, "volume {Volume}: closed, but the state file could not be written: {Reason}")]
     public static partial void CloseNotStored(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1310, LogLevel.Information, "volume {Volume}: the disk has grown from {FormerBytes} to {Bytes} bytes")]
+    public static partial void Grown(this ILogger log, string volume, long formerBytes, long bytes);
+
     [LoggerMessage(1400, LogLevel.Information, "volume {Volume} term {Term}: {From} -> {To} {Reason}")]
     public static partial void StateChanged(this ILogger log, string volume, long term, string from, string to, string reason);
 

@@ -61,6 +61,9 @@ public sealed record StoredReplica
     /// <summary>Distinguishes a disk that was lost from one that has not been created yet.</summary>
     public bool DiskCreated { get; init; }
 
+    /// <summary>The former size while the files may be smaller than the spec says, otherwise 0. The next open grows them.</summary>
+    public long GrowsFromBytes { get; init; }
+
     /// <summary>Unused. Part of the file format.</summary>
     public long Epoch { get; init; } = 1;
 

@@ -64,13 +64,13 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
-    public async Task Another_size_of_an_existing_replica_is_refused()
+    public async Task A_size_that_the_record_does_not_name_leaves_an_existing_replica_as_it_is()
     {
         Pair.CreateRecord("size");
         await A.Client.PrepareAsync(Request("size", 1, Role.Primary));
         PrepareRequest larger = Request("size", 1, Role.Primary);
         larger.SizeBytes *= 2;
-        (await RefusedAsync(A.Client.PrepareAsync(larger))).StatusCode.ShouldBe(StatusCode.AlreadyExists);
+        (await A.Client.PrepareAsync(larger)).Status.SizeBytes.ShouldBe(larger.SizeBytes / 2);
     }
 
     [Fact]

@@ -40,6 +40,30 @@ public sealed class LineageFilesTests : IDisposable
             .Message.ShouldContain("another volume");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_grown_map_keeps_its_marks_and_has_none_in_the_new_space(bool wasInterrupted)
+    {
+        byte[] bits = new byte[3 * MapBytes];
+        Random.Shared.NextBytes(bits.AsSpan(0, MapBytes));
+        await MakeAsync(async store =>
+        {
+            await store.WriteActivityAsync([1, 2]);
+            store.WriteMap(0, bits.AsSpan(0, MapBytes));
+        });
+        await File.AppendAllBytesAsync(MapPath, new byte[wasInterrupted ? 1000 : 0]);
+
+        await LineageStore.GrowAsync(directory.Path, 3 * DiskBytes, null);
+        await LineageStore.GrowAsync(directory.Path, 3 * DiskBytes, null);
+
+        await using LineageStore grown = await LineageStore.OpenAsync(directory.Path, 3 * DiskBytes);
+        (await grown.ReadActivityAsync()).ShouldBe([1, 2]);
+        byte[] found = new byte[bits.Length];
+        await grown.ReadMapAsync(0, found);
+        found.ShouldBe(bits);
+    }
+
     [Fact]
     public async Task What_was_written_is_read_back_by_the_next_process()
     {

@@ -99,19 +99,30 @@ public sealed class LocalTests
         new LocalLayout("/srv/colo//").ShouldBeEquivalentTo(new LocalLayout("/srv/colo"));
 
     [Fact]
-    public async Task Another_size_is_refused_and_the_volume_stays_up()
+    public async Task A_volume_grows_but_neither_shrinks_nor_outgrows_its_pool()
     {
         await using LocalInstallation local = new();
         await local.UpAsync();
-        string manifest = local.Manifest + ".larger.yaml";
-        await File.WriteAllTextAsync(
-            manifest, (await File.ReadAllTextAsync(local.Manifest)).Replace("size: 64Mi", "size: 128Mi", StringComparison.Ordinal));
 
-        ToolResult refused = await local.LocalAsync("up", "-f", manifest);
+        ToolResult tooLarge = await UpAsync("64Ti");
+        tooLarge.ExitCode.ShouldBe(1);
+        tooLarge.Error.ShouldContain("cannot grow to 64Ti, because the pool on node-a has room for");
 
-        refused.ExitCode.ShouldBe(2);
-        refused.Error.ShouldContain("spec.size cannot be changed by this version, except back to the size of the disk");
-        (await local.StatusAsync("phase")).ShouldBe("Protected");
+        (await UpAsync("128Mi")).EnsureSuccess();
+        (await local.StatusAsync("size")).ShouldBe("128Mi");
+        await local.WriteAsync(1, "127M", "4k");
+
+        ToolResult smaller = await UpAsync("96Mi");
+        smaller.ExitCode.ShouldBe(2);
+        smaller.Error.ShouldContain("spec.size cannot be set below the size of the disk");
+
+        async Task<ToolResult> UpAsync(string size)
+        {
+            string manifest = local.Manifest + ".resized.yaml";
+            await File.WriteAllTextAsync(
+                manifest, (await File.ReadAllTextAsync(local.Manifest)).Replace("size: 64Mi", $"size: {size}", StringComparison.Ordinal));
+            return await local.LocalAsync("up", "-f", manifest);
+        }
     }
 
     /// <summary>Every user of the machine can connect to a port, whatever the modes of the directories.</summary>

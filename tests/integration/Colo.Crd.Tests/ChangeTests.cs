@@ -11,7 +11,6 @@ public abstract class ChangeTests(CrdFixture crd)
     public static TheoryData<string, string, string> Forbidden => new()
     {
         { "{'size': '2Gi'}", "{'size': '1Gi'}", "size" },
-        { "{'size': '2Gi'}", "{'size': '3Gi'}", "size" },
         { "{'size': 8192}", "{'size': '4Ki'}", "size" },
         { "{'size': '1.5Gi'}", "{'size': '1.25Gi'}", "size" },
         { "{'size': '1Gi', 'storagePool': 'fast'}", "{'storagePool': 'slow'}", "storagePool" },
@@ -66,9 +65,20 @@ public abstract class ChangeTests(CrdFixture crd)
     {
         (string space, _) = await NewVolumeAsync("{'size': '20Gi'}", diskSize: "10Gi");
         (await ChangeAsync(space, "{'failover': {'policy': 'Manual'}}")).IsSuccess.ShouldBeTrue("other changes do not wait for that");
-        (await ChangeAsync(space, "{'size': '15Gi'}")).IsSuccess.ShouldBeFalse();
+        (await ChangeAsync(space, "{'size': '15Gi'}")).IsSuccess.ShouldBeTrue();
         KubeAnswer corrected = await ChangeAsync(space, "{'size': '10240Mi'}");
         corrected.IsSuccess.ShouldBeTrue(corrected.Body.ToJsonString());
+    }
+
+    [Fact]
+    public async Task A_size_can_be_raised_but_not_set_back_once_the_growth_has_begun()
+    {
+        (string space, _) = await NewVolumeAsync("{'size': '1Gi'}", diskSize: "1Gi");
+        (await ChangeAsync(space, "{'size': '3Gi'}")).IsSuccess.ShouldBeTrue();
+        (await crd.PatchAsync(space, "disk", """{"status": {"minSizeBytes": 2147483648}}""", "/status")).IsSuccess.ShouldBeTrue();
+
+        (await ChangeAsync(space, "{'size': '1.5Gi'}")).IsSuccess.ShouldBeFalse();
+        (await ChangeAsync(space, "{'size': '2Gi'}")).IsSuccess.ShouldBeTrue();
     }
 
     /// <param name="diskSize">Null: the operator has not seen the volume yet.</param>

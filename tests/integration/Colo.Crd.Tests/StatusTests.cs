@@ -27,6 +27,7 @@ public abstract class StatusTests(CrdFixture crd)
         SecondaryState = SecondaryState.InSync,
         RecordRevision = 12,
         RecordId = "5f1e",
+        Size = ByteQuantity.FromGibibytes(1),
         Consumers = [new("node-c", 11, ConsumerAccess.Exclusive)],
         Initialized = true,
         Replicas =

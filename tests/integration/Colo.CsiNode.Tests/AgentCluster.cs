@@ -6,7 +6,7 @@ namespace Colo.CsiNode.Tests;
 /// <summary>An API server, an operator and two agents. Node "a" also has a keeper and CSI. The tests play its kubelet.</summary>
 public sealed class AgentCluster : IAsyncLifetime
 {
-    private const string Namespace = "csi-node";
+    internal const string Namespace = "csi-node";
 
     private readonly KubeApiServerFixture api = new();
     private OperatorProcess? @operator;

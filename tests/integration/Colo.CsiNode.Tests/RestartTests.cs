@@ -117,6 +117,74 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
     }
 
     [Fact]
+    public async Task NodeExpandVolume_should_work_if_node_expand_is_called_after_node_publish()
+    {
+        Claim claim = await cluster.CreateAsync("xfs", primary: "b");
+        await claim.StartPodAsync();
+        Task expanding = ExpandAsync();
+        do
+        {
+            await RunFioAsync(claim);
+        }
+        while (!expanding.IsCompleted);
+        await expanding;
+
+        await Node.RunAsync($"fallocate --length 350m {claim.Target()}/large");
+        await claim.StopPodAsync();
+
+        async Task ExpandAsync()
+        {
+            await RequestSizeAsync(claim, 512 << 20);
+            await claim.ExpandAsync(512 << 20);
+            await claim.ExpandAsync(512 << 20);
+        }
+    }
+
+    [Fact]
+    public async Task A_raw_device_and_its_read_only_view_grow_and_keep_their_size_in_the_next_agent()
+    {
+        const long Size = 96 << 20;
+        Claim claim = await cluster.CreateAsync("block");
+        await claim.StartPodAsync();
+        await claim.PublishAsync("reader", readOnly: true);
+        await RequestSizeAsync(claim, Size);
+        await claim.ExpandAsync(Size);
+
+        await cluster.RestartAgentAsync();
+
+        await Node.RunAsync($"echo end | dd of={claim.Data()} bs=4k seek={(Size / 4096) - 1} conv=sync,fsync oflag=direct");
+        (await Node.RunAsync($"tail -c 4096 {claim.Data("reader")} | head -n 1")).ShouldBe("end");
+        (await claim.StatsAsync()).Usage[0].Total.ShouldBe(Size);
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
+    public async Task Ext4_that_grew_while_unstaged_fills_its_device_or_the_missing_capability_is_named()
+    {
+        const long Size = 128 << 20;
+        Claim claim = await cluster.CreateAsync("ext4");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        await claim.StopPodAsync();
+        await RequestSizeAsync(claim, Size);
+        await claim.StartPodAsync();
+
+        if ((await Node.RunAsync("setpriv --dump --dump | grep '^Effective'")).Contains("sys_resource"))
+        {
+            await claim.ExpandAsync(Size);
+            (await claim.StatsAsync()).Usage[0].Total.ShouldBeGreaterThan(100 << 20);
+        }
+        else
+        {
+            (await claim.ExpandAsync(Size).ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("CAP_SYS_RESOURCE");
+        }
+
+        TestNode.LoopsOf(claim.Name).ShouldHaveSingleItem().LengthBytes.ShouldBe(Size);
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
     public async Task A_volume_of_an_earlier_boot_is_forgotten()
     {
         Claim claim = await cluster.CreateAsync("block");
@@ -181,9 +249,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         {
             do
             {
-                await Node.RunAsync(
-                    $"fio --name=restart --filename={claim.Data()} --size=8m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 "
-                    + "--verify_state_save=0 --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64");
+                await RunFioAsync(claim);
             }
             while (!restarting.IsCompleted);
         }
@@ -213,6 +279,13 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
             }
         }
     }
+
+    private Task<string> RunFioAsync(Claim claim) => Node.RunAsync(
+        $"fio --name=restart --filename={claim.Data()} --size=8m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 "
+        + "--verify_state_save=0 --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64");
+
+    private Task<string> RequestSizeAsync(Claim claim, long sizeBytes) => cluster.Cluster.Admin.OutputAsync(
+        "patch", "rvol", claim.Name, "-n", AgentCluster.Namespace, "--type=merge", "-p", $$"""{"spec": {"size": {{sizeBytes}} } }""");
 
     private Task ConsumersAreAsync(Claim claim, int count) => Eventually.TrueAsync(
         async () => ((await cluster.Cluster.VolumeAsync(claim.Name))["status"]?["consumers"] as JsonArray ?? []).Count == count,

@@ -25,7 +25,7 @@ public sealed class SanityTests(MemoryNode host) : IClassFixture<MemoryNode>
 
     [Fact]
     public async Task GetPluginCapabilities_should_return_appropriate_capabilities() =>
-        (await Identity.GetPluginCapabilitiesAsync(new())).Capabilities.Select(c => c.Service.Type)
+        (await Identity.GetPluginCapabilitiesAsync(new())).Capabilities.Select(c => c.Service?.Type)
             .ShouldContain(PluginCapability.Types.Service.Types.Type.VolumeAccessibilityConstraints);
 
     [Fact]
@@ -34,7 +34,7 @@ public sealed class SanityTests(MemoryNode host) : IClassFixture<MemoryNode>
     [Fact]
     public async Task NodeGetCapabilities_should_return_appropriate_capabilities() =>
         (await Client.NodeGetCapabilitiesAsync(new())).Capabilities.Select(c => c.Rpc.Type)
-            .ShouldBe([Rpc.StageUnstageVolume, Rpc.GetVolumeStats, Rpc.VolumeCondition, Rpc.SingleNodeMultiWriter]);
+            .ShouldBe([Rpc.StageUnstageVolume, Rpc.GetVolumeStats, Rpc.VolumeCondition, Rpc.SingleNodeMultiWriter, Rpc.ExpandVolume]);
 
     [Fact]
     public async Task NodeGetInfo_should_return_appropriate_values()
@@ -103,6 +103,18 @@ public sealed class SanityTests(MemoryNode host) : IClassFixture<MemoryNode>
         await used.StopPodAsync();
         Path.Exists(used.Target()).ShouldBeFalse();
     }
+
+    [Fact]
+    public Task NodeExpandVolume_should_fail_when_no_volume_id_is_provided() =>
+        Client.NodeExpandVolumeAsync(new() { VolumePath = claim.Target() }).ShouldFailAsync(StatusCode.InvalidArgument);
+
+    [Fact]
+    public Task NodeExpandVolume_should_fail_when_no_volume_path_is_provided() =>
+        Client.NodeExpandVolumeAsync(new() { VolumeId = claim.Name }).ShouldFailAsync(StatusCode.InvalidArgument);
+
+    [Fact]
+    public Task NodeExpandVolume_should_fail_when_volume_is_not_found() =>
+        Client.NodeExpandVolumeAsync(new() { VolumeId = "missing", VolumePath = "some/path" }).ShouldFailAsync(StatusCode.NotFound);
 
     [Fact]
     public Task NodeGetVolumeStats_should_fail_when_no_volume_id_is_provided() =>

@@ -20,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private static readonly string[] Programs =
         ["findmnt", "blkid", "mkfs.ext4", "mkfs.xfs", "e2fsck", "mount", "umount", "losetup", "mkdir", "rmdir", "mktemp", "rm", "touch",
-            "stat", "sync", "sh"];
+            "stat", "sync", "sh", "resize2fs", "xfs_growfs"];
 
     private readonly TempDirectory directory = new();
     private RunningTool? keeper;
@@ -166,6 +166,9 @@ internal sealed record Claim(TestNode Node, string Name, string Kind)
 
     public Task UnstageAsync() =>
         RetryAsync(() => Node.Client.NodeUnstageVolumeAsync(new() { VolumeId = Name, StagingTargetPath = StagingPath }));
+
+    public Task ExpandAsync(long sizeBytes) => RetryAsync(() => Node.Client.NodeExpandVolumeAsync(
+        new() { VolumeId = Name, VolumePath = Target(), CapacityRange = new() { RequiredBytes = sizeBytes } }));
 
     public async Task<NodeGetVolumeStatsResponse> StatsAsync() =>
         await Node.Client.NodeGetVolumeStatsAsync(new() { VolumeId = Name, VolumePath = Target() });

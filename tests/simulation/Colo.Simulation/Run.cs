@@ -101,7 +101,8 @@ internal sealed class Run
     }
 
     private bool IsProtected() =>
-        world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync };
+        world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync }
+        && world.Sizes.HasGrown();
 
     /// <summary>Pauses the guests, then checks every sector and compares both copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)

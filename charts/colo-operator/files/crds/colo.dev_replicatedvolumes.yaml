@@ -45,7 +45,7 @@ spec:
       description: Time since the last checkpoint.
     - name: Size
       type: string
-      jsonPath: .spec.size
+      jsonPath: .status.size
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
@@ -92,7 +92,7 @@ spec:
             - size
             properties:
               size:
-                description: Size of the disk, such as 20Gi. This field must be above 0 and a multiple of 4Ki. It must be at most 64Ti. It cannot be changed by this version, except back to the size of the disk.
+                description: Size of the disk, such as 20Gi. Raise it to grow the disk while it is in use. This field must be above 0 and a multiple of 4Ki. It must be at most 64Ti. It cannot be set below the size of the disk, nor be changed while the disk is being created.
                 anyOf:
                 - type: integer
                 - type: string
@@ -389,8 +389,12 @@ spec:
                       - Exclusive
                       - Shared
                 x-kubernetes-list-type: atomic
+              minSizeBytes:
+                description: Target of the latest growth, if there was one. A smaller replica grows to this size before it takes over.
+                type: integer
+                format: int64
               size:
-                description: Size of the disk. Absent until the disk is created.
+                description: Actual size of the disk. It is below spec.size until a growth is done. Absent until the disk is created.
                 anyOf:
                 - type: integer
                 - type: string
@@ -658,8 +662,8 @@ spec:
                 type: integer
                 format: int64
         x-kubernetes-validations:
-        - rule: "self.spec.size == oldSelf.spec.size || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(oldSelf.spec.size) == int ? quantity('0').add(int(oldSelf.spec.size)) : quantity(oldSelf.spec.size))) == 0 || !has(self.status) || (has(self.status.size) ? (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(self.status.size) == int ? quantity('0').add(int(self.status.size)) : quantity(self.status.size))) == 0 : !has(self.status.currentPrimary) || self.status.currentPrimary == '')"
-          message: cannot be changed by this version, except back to the size of the disk
+        - rule: "self.spec.size == oldSelf.spec.size || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(oldSelf.spec.size) == int ? quantity('0').add(int(oldSelf.spec.size)) : quantity(oldSelf.spec.size))) == 0 || !has(self.status) || (has(self.status.size) ? (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(self.status.size) == int ? quantity('0').add(int(self.status.size)) : quantity(self.status.size))) >= 0 && (!has(self.status.minSizeBytes) || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo(quantity('0').add(self.status.minSizeBytes)) >= 0) : !has(self.status.currentPrimary) || self.status.currentPrimary == '')"
+          message: cannot be set below the size of the disk, nor be changed while the disk is being created
           fieldPath: .spec.size
         - rule: "self.spec.storagePool == oldSelf.spec.storagePool"
           message: cannot be changed

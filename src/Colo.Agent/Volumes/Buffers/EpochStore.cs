@@ -59,6 +59,29 @@ public sealed class EpochStore : IBufferStore
 
     public static bool IsIn(string directory) => Paths.Exists(Path.Combine(directory, RecordName));
 
+    /// <summary>Enlarges the buffers of a closed replica. One that cannot grow is deleted, so its checkpoint counts as lost.</summary>
+    public static void Grow(string directory, long lengthBytes)
+    {
+        foreach (string path in Paths.Exists(directory) ? Directory.GetFiles(directory, "*.qcow2") : [])
+        {
+            try
+            {
+                if (!Qcow2Image.TryGrow(ImageFile.Open(path), lengthBytes))
+                {
+                    File.Delete(path);
+                }
+            }
+            catch (Qcow2Exception e) when (e.Fault == Qcow2Fault.Io)
+            {
+                throw new StateFileException(StateFileError.Io, path, e.Message, e);
+            }
+            catch (Qcow2Exception)
+            {
+                // A damaged buffer is reported when it is opened. It may also be an unused leftover.
+            }
+        }
+    }
+
     public ValueTask<EpochRecord> ReadAsync() => new(Read());
 
     public async ValueTask<EpochOverlays?> OpenAsync(long epoch)

@@ -84,6 +84,33 @@ public sealed class ReplicaFiles : IReplicaFiles
         return FileIdentity.Of(Disk).Name;
     }
 
+    public async Task GrowAsync(long formerBytes, long sizeBytes)
+    {
+        // The flush may also report an earlier failed writeback. The note passes that on to the next open.
+        await using (RawFile disk = await FileThread.RunAsync(() => RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) })))
+        {
+            if (disk.LengthBytes < formerBytes || disk.LengthBytes > sizeBytes)
+            {
+                throw new VolumeFaultException(
+                    VolumeFaultKind.Damaged, $"{Disk} has {disk.LengthBytes} bytes, the replica's state says {formerBytes} to {sizeBytes}");
+            }
+
+            BlockStatus status = await FileThread.RunAsync(() => disk.SetLength(sizeBytes));
+            status = status == BlockStatus.Ok ? await disk.FlushAsync() : status;
+            if (status != BlockStatus.Ok)
+            {
+                throw new IOException($"{Disk} cannot grow to {sizeBytes} bytes: {status}");
+            }
+        }
+
+        await await FileThread.RunAsync(() => LineageStore.GrowAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }));
+        await FileThread.RunAsync(() =>
+        {
+            EpochStore.Grow(Buffer(BufferMedium.Memory), sizeBytes);
+            EpochStore.Grow(Buffer(BufferMedium.Disk), sizeBytes);
+        });
+    }
+
     /// <summary>Kept in tmpfs, so that it can be written while the disk hangs.</summary>
     private string SlowFlush => Path.Combine(Buffer(BufferMedium.Memory), SlowFlushFileName);
 

@@ -255,6 +255,7 @@ internal sealed partial class VolumeFront
             }
 
             link = opened;
+            Volatile.Write(ref lengthBytes, opened.LengthBytes);
             Signal(ref linked);
         }
 

@@ -39,6 +39,7 @@ internal sealed partial class VolumeFront : IVolumeFront
     private TaskCompletionSource linked = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile Ending? end;
     private volatile bool isDisposed;
+    private long lengthBytes;
 
     /// <summary>The number of completed changes that need a flush, and how many of them a flush has covered.</summary>
     private long changes;
@@ -46,12 +47,13 @@ internal sealed partial class VolumeFront : IVolumeFront
     private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? diskError;
 
     private VolumeFront(FrontSpec spec, FrontRecord records, FrontNode node) =>
-        (this.spec, this.records, this.node) = (spec, records, node);
+        (this.spec, this.records, this.node, lengthBytes) = (spec, records, node, spec.LengthBytes);
 
     /// <summary>The front fails every request with this status.</summary>
     private sealed record Ending(BlockStatus Status, string Reason);
 
-    public long LengthBytes => spec.LengthBytes;
+    /// <summary>Rises when a link finds that the volume has grown.</summary>
+    public long LengthBytes => Volatile.Read(ref lengthBytes);
 
     public DeviceCapabilities Capabilities { get; } = new();
 

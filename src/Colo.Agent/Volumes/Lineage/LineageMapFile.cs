@@ -83,6 +83,27 @@ internal sealed class LineageMapFile : IAsyncDisposable
         CreateAsync(path, diskBytes, sequence, [], bits: null, options);
 
     /// <summary>
+    /// Appends clean sectors, and then changes the size in the header. It can be repeated after a crash. A file without a valid header for
+    /// a smaller disk is left to <see cref="OpenAsync"/>.
+    /// </summary>
+    public static async Task GrowAsync(string path, long diskBytes, RawFileOptions? options)
+    {
+        await using LineageMapFile map = new(RawFile.Open(path, options), path, diskBytes);
+        byte[] header = await map.ReadHeaderAsync();
+        long formerBytes = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
+        if (formerBytes > 0 && formerBytes < diskBytes && header.AsSpan().SequenceEqual(Header(formerBytes)))
+        {
+            map.Require(map.file.SetLength(LengthFor(diskBytes)), "growing");
+            map.WriteWholeMap(bits: null, fill: 0, fromBytes: MapSector.CountOf(BytesOfMap(formerBytes)) * UnitBytes);
+            await map.SyncAsync();
+            map.Require(await map.file.WriteAsync(0, Header(diskBytes)), "writing its header");
+        }
+
+        // A killed process may have written the header without this sync.
+        await map.SyncAsync();
+    }
+
+    /// <summary>
     /// Replaces this file with a new one in which every grain is marked, and opens that. This object fails all calls from the rename on,
     /// also if a later step fails.
     /// </summary>
@@ -184,8 +205,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         return header;
     }
 
-    /// <summary>Validates the header. Returns false for version 1, which is recognized by its length and empty header.</summary>
-    private async Task<bool> IsCurrentAsync()
+    private async Task<byte[]> ReadHeaderAsync()
     {
         byte[] header = new byte[HeaderChecksumAt + sizeof(uint)];
         if (file.LengthBytes >= MapAt)
@@ -193,6 +213,13 @@ internal sealed class LineageMapFile : IAsyncDisposable
             Require(await file.ReadAsync(0, header), "reading its header");
         }
 
+        return header;
+    }
+
+    /// <summary>Validates the header. Returns false for version 1, which is recognized by its length and empty header.</summary>
+    private async Task<bool> IsCurrentAsync()
+    {
+        byte[] header = await ReadHeaderAsync();
         if (header.AsSpan().IsAllZero() && file.LengthBytes == LengthOfVersion1(diskBytes))
         {
             return false;
@@ -247,11 +274,11 @@ internal sealed class LineageMapFile : IAsyncDisposable
     }
 
     /// <summary>Writes every sector, even if no bit is set (null), so that a degraded primary can mark writes in a full pool.</summary>
-    private void WriteWholeMap(byte[]? bits, byte fill)
+    private void WriteWholeMap(byte[]? bits, byte fill, long fromBytes = 0)
     {
         byte[] filled = new byte[SectorsPerTransfer * UnitBytes];
         Array.Fill(filled, fill);
-        for (long at = 0; at < mapBytes; at += filled.Length)
+        for (long at = fromBytes; at < mapBytes; at += filled.Length)
         {
             int length = (int)Math.Min(filled.Length, mapBytes - at);
             WriteMap(at, bits is null ? filled.AsSpan(0, length) : bits.AsSpan((int)at, length));

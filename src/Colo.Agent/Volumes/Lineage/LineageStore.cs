@@ -88,6 +88,12 @@ public sealed class LineageStore : IReplicaLineageFiles
         }
     }
 
+    /// <summary>Extends the map of a closed replica. A missing map is handled when the replica is opened.</summary>
+    public static Task GrowAsync(string directory, long diskBytes, RawFileOptions? mapOptions) =>
+        Path.Combine(directory, MapName) is var path && Paths.Exists(path)
+            ? LineageMapFile.GrowAsync(path, diskBytes, mapOptions)
+            : Task.CompletedTask;
+
     public async Task<string?> FindOldCopyAsync(long knownWrites)
     {
         LineageProgress seen = guard.Seen;

@@ -31,6 +31,13 @@ public interface IReplicaFiles
     /// <returns>Its identity (<see cref="StoredReplica.DiskIdentity"/>).</returns>
     string CreateDisk(long sizeBytes);
 
+    /// <summary>
+    /// Extends the disk with zeroes and the dirty map with clean grains, durably. The buffers keep their checkpoint. Nothing may be open.
+    /// The call can be repeated after a crash.
+    /// </summary>
+    /// <exception cref="VolumeFaultException">The size of the disk is not between the two, so it is damaged.</exception>
+    Task GrowAsync(long formerBytes, long sizeBytes);
+
     /// <summary>Opens and locks the disk.</summary>
     /// <exception cref="VolumeFaultException">The disk's size differs from the spec.</exception>
     ILocalDisk OpenDisk(ReplicaSpec spec);

@@ -82,6 +82,8 @@ internal sealed class SimAgent
             Healthy = !parts.Machine.Disk.Hangs || parts.Machine.Disk.ProbeResponds,
             Message = parts.Machine.Disk.Hangs ? "the probe hangs" : "",
             FreeBytes = 1L << 40,
+            TotalBytes = 1L << 40,
+            MaxFileBytes = parts.Profile.DiskBytes,
         });
         if (Volume.HasReplica)
         {

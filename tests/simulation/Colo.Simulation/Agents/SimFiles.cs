@@ -2,6 +2,7 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 using Colo.Simulation.Engine;
+using Colo.Simulation.Faults;
 using Colo.Simulation.Mutants;
 using Colo.Simulation.World;
 using Microsoft.Extensions.Logging;
@@ -33,14 +34,39 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public string CreateDisk(long sizeBytes)
     {
-        Machine.Medium = new Medium(sizeBytes);
+        Machine.Medium = new Medium(sizeBytes, parts.Profile.DiskBytes);
         Machine.Lineage = new LineageFiles(sizeBytes);
         Machine.HasLostWrites = false;
         return Machine.DiskIdentity;
     }
 
+    /// <summary>Takes time before each file, so that a fault can interrupt it.</summary>
+    public async Task GrowAsync(long formerBytes, long sizeBytes)
+    {
+        parts.Coverage.Count(Schedule.GrowthBegins);
+        await StepAsync();
+        Machine.Medium!.LengthBytes = sizeBytes;
+        await StepAsync();
+        Machine.Lineage!.GrainCount = sizeBytes / LineageFiles.GrainBytes;
+
+        async Task StepAsync()
+        {
+            await parts.Process.Time.DelayAsync(TimeSpan.FromMilliseconds(20) + Machine.Disk.Slowness);
+            if (parts.Process.IsDead)
+            {
+                throw new ProcessKilledException();
+            }
+
+            if (parts.World.DiskDice(Machine).Chance(Machine.Disk.IsFull))
+            {
+                throw new IOException("the files cannot grow: the pool is full");
+            }
+        }
+    }
+
     public ILocalDisk OpenDisk(ReplicaSpec spec)
     {
+        parts.World.Sizes.Opens(Machine, spec);
         SimDisk disk = new(parts.Process, Machine.Medium!, Machine.Disk, parts.World.DiskDice(Machine))
         {
             // The agent also flushes on its own. It is a documented limit that a power loss after a failed flush may lose data.
@@ -82,7 +108,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         parts.Mutant.Wrap(
             new SimEpochStore(
                 parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife,
-                parts.Profile.DiskBytes, parts.World.DiskDice(Machine)), parts);
+                spec.SizeBytes, parts.World.DiskDice(Machine)), parts);
 
     public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
         Task.FromResult<IReplicaLineageFiles>(new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts)));

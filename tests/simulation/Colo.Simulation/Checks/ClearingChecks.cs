@@ -81,7 +81,7 @@ internal sealed class ClearingChecks(SimWorld world)
     {
         foreach (int extent in IsPrimary(machine) && !files.Record.Base.IsNone ? extents : [])
         {
-            BlockRange range = ActivityLog.RangeOf(extent, world.Profile.DiskBytes);
+            BlockRange range = ActivityLog.RangeOf(extent, files.GrainCount * LineageFiles.GrainBytes);
             for (long offset = range.Offset; offset < range.End; offset += LineageFiles.GrainBytes)
             {
                 // A degraded write is marked first, and then waits until its extent is in the log again.

@@ -42,11 +42,11 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
     public async Task PromotedAsync(Machine machine, ReplicaSpec spec, IBlockDevice served)
     {
         lastBegun = spec.RecoveryPoint == RecoveryPoint.LastCheckpoint ? spec : lastBegun;
-        byte[] disk = new byte[served.LengthBytes];
+        byte[] disk = new byte[world.Profile.DiskBytes];
         bool isRead = true;
-        for (int at = 0; at < disk.Length && isRead; at += PieceBytes)
+        for (int at = 0; at < served.LengthBytes && isRead; at += PieceBytes)
         {
-            isRead = await ReadAsync(served, at, disk.AsMemory(at, Math.Min(PieceBytes, disk.Length - at)));
+            isRead = await ReadAsync(served, at, disk.AsMemory(at, (int)Math.Min(PieceBytes, served.LengthBytes - at)));
         }
 
         if (world.IsDeadAgent(machine) || spec.Term < Math.Max(Term, world.Arbiter.Record!.Term))
@@ -55,6 +55,7 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
             return;
         }
 
+        world.Sizes.Promoted(machine, served.LengthBytes);
         int[]? values = isRead ? Content.ValuesOf(disk) : null;
         bool isUnknown = world.Forced.IsUnknown(machine, spec.Term);
         int[]? beforeResync = world.Forced.Promotes(machine, spec.Term);

@@ -137,6 +137,9 @@ internal enum FaultKind
 
     VerifyAsked,
 
+    /// <summary>The user raises the size, sometimes first to one that no pool can hold.</summary>
+    GrowthAsked,
+
     /// <summary>Sectors of the secondary's disk change silently.</summary>
     SecondaryRots,
 

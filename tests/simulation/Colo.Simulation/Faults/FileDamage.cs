@@ -25,11 +25,11 @@ internal sealed class FileDamage(SimWorld world)
     public void BecomeForeign(Machine machine)
     {
         GenerationId[] others = [world.NextContent(), world.NextContent()];
-        machine.Medium = new Medium(world.Profile.DiskBytes);
+        machine.Medium = new Medium(machine.Medium!.LengthBytes, world.Profile.DiskBytes);
         machine.Medium.Generations.UnionWith(others);
         if (machine.Lineage is { } own)
         {
-            machine.Lineage = new LineageFiles(world.Profile.DiskBytes)
+            machine.Lineage = new LineageFiles(machine.Medium.LengthBytes)
             {
                 Record = new LineageRecord { Current = others[0], History = [others[1]], Term = own.Record.Term,
                     Writes = own.Record.Writes + 100 },

@@ -21,6 +21,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
     private readonly List<SimProcess> formerLeaders = [];
     private readonly Dictionary<Machine, Pool> unmounted = [];
     private bool isOver;
+    private long requestedBytes = world.Profile.FirstBytes;
 
     public void Begin()
     {
@@ -392,6 +393,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return ForceFailover(fault, world.Machine(forced.Primary), world.Machine(forced.Secondary));
             case FaultKind.CheckpointAsked:
                 return Ask(i => i with { Checkpoint = true });
+            case FaultKind.GrowthAsked when world.Arbiter.Record is { Initialized: true } && requestedBytes < world.Profile.DiskBytes:
+                return Grow(fault);
             case FaultKind.VerifyAsked:
                 return Ask(i => i with { Verify = $"verify {fault.Number}" });
             case FaultKind.SecondaryRots when world.Arbiter.Record is { Secondary.Length: > 0 } copied:
@@ -416,6 +419,14 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
     {
         world.Intent = change(world.Intent);
         return Nothing;
+    }
+
+    private Action Grow(Fault fault)
+    {
+        long maxBytes = world.Profile.DiskBytes;
+        requestedBytes = Math.Min(maxBytes, requestedBytes + (maxBytes / 4));
+        world.RequestSize(fault.Chance < 0.1 ? 2 * maxBytes : requestedBytes);
+        return () => world.RequestSize(requestedBytes);
     }
 
     private Action Cut(params (string From, string To)[] ways)

@@ -6,6 +6,9 @@ namespace Colo.Simulation.Faults;
 /// <summary>Draws the faults of a run from its seed. Removing one changes no other, so a failing run can be minimised.</summary>
 internal static class Schedule
 {
+    /// <summary>The coverage event at which a replica starts to grow its files.</summary>
+    public const string GrowthBegins = "case:files grow";
+
     /// <summary>Time before the first fault. The volume is usually Protected by then.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(2);
 
@@ -20,7 +23,7 @@ internal static class Schedule
         FaultKind.PoolRemounted, FaultKind.DeleteArrivesLate, FaultKind.OnlyDiskFileHangs, FaultKind.UpdateArrivesLate,
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
-        FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails,
+        FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -96,6 +99,7 @@ internal static class Schedule
         Add("failed lineages", 0.15, FaultKind.LineageFails, length * 0.4, (1, 45));
         Add("scarce buffers", 0.2, FaultKind.BuffersScarce, length * 0.5, (0, 0));
         Add("failed epoch records", 0.2, FaultKind.EpochRecordFails, length * 0.7, (2, 20));
+        AddGrowths(seed, length, faults);
         return faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
@@ -128,5 +132,30 @@ internal static class Schedule
 
         void Add(FaultKind kind, TimeSpan at) =>
             faults.Add(new(faults.Max(f => f.Number) + 1, kind, profile.Nodes[0], at, TimeSpan.Zero, dice.Pick([0.02, 0.2, 1.0])));
+    }
+
+    /// <summary>Adds requests for a larger size, most of them with a fault that strikes while a replica grows.</summary>
+    private static void AddGrowths(long seed, TimeSpan length, List<Fault> faults)
+    {
+        FaultKind[] interruptions =
+        [
+            FaultKind.AgentKilled, FaultKind.PowerLost, FaultKind.PowerLostOnBoth, FaultKind.Paused, FaultKind.OperatorKilled,
+            FaultKind.FailoverAsked, FaultKind.SwitchoverAsked, FaultKind.RecordLost,
+        ];
+        Profile profile = Profile.Of(seed);
+        Dice dice = Dice.For(seed, "growths");
+        for (int left = profile.Grows ? 3 : 0; left > 0; left--)
+        {
+            faults.Add(Draw(FaultKind.GrowthAsked, dice.Between(Quiet, length * 0.8)));
+            if (dice.Chance(0.7))
+            {
+                Fault interruption = Draw(dice.Pick(interruptions), dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(150)));
+                faults.Add(interruption with { After = GrowthBegins, Nth = 1 + dice.Below(6) });
+            }
+        }
+
+        Fault Draw(FaultKind kind, TimeSpan at) => new(
+            faults.Max(f => f.Number) + 1, kind, dice.Pick(profile.Nodes), at, dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(10)),
+            dice.Pick([0.02, 0.2, 1.0]));
     }
 }

@@ -65,6 +65,7 @@ internal sealed class Guest
             {
                 await using NbdClientDevice device = await ConnectAsync();
                 world.Trace.Log($"{process.Name} runs on term {term}");
+                world.Sizes.GuestConnected(device.LengthBytes);
                 disk = (device, term);
                 Task[] workers = [.. Enumerable.Range(0, Workers).Select(_ => WorkAsync(device, term))];
                 await Task.WhenAll(workers);
@@ -102,9 +103,10 @@ internal sealed class Guest
         try
         {
             await using NbdClientDevice device = await ConnectAsync();
-            for (int sector = 0; sector < registers.Count; sector += MaxSectors)
+            int sectors = (int)(device.LengthBytes / Medium.SectorBytes);
+            for (int sector = 0; sector < sectors; sector += MaxSectors)
             {
-                if (!await ReadAsync(device, sector, Math.Min(MaxSectors, registers.Count - sector), world.Promotions.Term))
+                if (!await ReadAsync(device, sector, Math.Min(MaxSectors, sectors - sector), world.Promotions.Term))
                 {
                     return false;
                 }
@@ -150,14 +152,15 @@ internal sealed class Guest
     private async Task<bool> OneAsync(NbdClientDevice device, long term)
     {
         int count = dice.Chance(0.7) ? 8 : 1 + dice.Below(MaxSectors);
-        int range = dice.Chance(0.6) ? registers.Count / 16 : registers.Count;
+        int sectors = (int)(device.LengthBytes / Medium.SectorBytes);
+        int range = dice.Chance(0.6) ? sectors / 16 : sectors;
         int first = dice.Below(range - Math.Min(range - 1, count));
         if (dice.Chance(0.7))
         {
             first = first / 8 * 8;
         }
 
-        count = Math.Min(count, registers.Count - first);
+        count = Math.Min(count, sectors - first);
         return dice.Below(100) switch
         {
             < 55 => await WriteAsync(device, first, count, term, zeroes: false),

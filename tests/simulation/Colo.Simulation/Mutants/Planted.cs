@@ -52,6 +52,7 @@ internal static class Planted
         ["record-not-watched"] = () => new RecordNotWatched(),
         ["verify-repairs-nothing"] = () => new OnLink((link, parts) => new Links.NoRepair(link, parts)),
         ["revision-ignored"] = () => new RevisionIgnored(),
+        ["smaller-copy-serves"] = () => new SizeIgnored(),
         ["older-copy-serves"] = () => new ContentIgnored(),
         ["empty-replica-allowed"] = () => new EmptyReplicaAllowed(),
         ["stale-promoted"] = () => new OnRecord(record =>
@@ -101,6 +102,13 @@ internal static class Planted
     {
         public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) =>
             new MisreadRecords(record, read => read with { Content = "" });
+    }
+
+    /// <summary>A copy that missed a growth does not grow when it takes over.</summary>
+    private sealed class SizeIgnored : Mutant
+    {
+        public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) =>
+            new MisreadRecords(record, read => read.Term > 1 ? read with { MinSizeBytes = 0 } : read);
     }
 
     /// <summary>A replica is deleted whatever the record says.</summary>

@@ -34,7 +34,8 @@ internal sealed class LineageFiles
         (Record, Activity) = (other.Record, other.Activity);
     }
 
-    public long GrainCount { get; }
+    /// <summary>The map of the largest simulated disk has one sector, so growing changes only this number.</summary>
+    public long GrainCount { get; set; }
 
     public LineageRecord Record { get; set; } = LineageRecord.Empty;
 

@@ -24,16 +24,18 @@ internal sealed class Medium
     /// <summary>Original content of the silently corrupted sectors.</summary>
     private readonly Dictionary<int, byte[]> rotten = [];
 
-    public Medium(long lengthBytes)
+    public Medium(long lengthBytes, long maxBytes)
     {
-        durable = new byte[lengthBytes];
-        cache = new byte[lengthBytes];
-        dirty = new bool[lengthBytes / SectorBytes];
+        LengthBytes = lengthBytes;
+        durable = new byte[maxBytes];
+        cache = new byte[maxBytes];
+        dirty = new bool[maxBytes / SectorBytes];
         lastWrite = new long[dirty.Length];
     }
 
     private Medium(Medium other)
     {
+        LengthBytes = other.LengthBytes;
         durable = (byte[])other.durable.Clone();
         cache = (byte[])other.durable.Clone();
         dirty = new bool[other.dirty.Length];
@@ -44,9 +46,9 @@ internal sealed class Medium
     /// <summary>The true ancestry of this content, tracked independently of the product.</summary>
     public HashSet<GenerationId> Generations { get; } = [];
 
-    public long LengthBytes => cache.Length;
+    public long LengthBytes { get; set; }
 
-    public int Sectors => dirty.Length;
+    public int Sectors => (int)(LengthBytes / SectorBytes);
 
     /// <summary>Number of sector writes so far.</summary>
     public long Writes { get; private set; }
@@ -54,6 +56,7 @@ internal sealed class Medium
     /// <summary>A flush has failed since the page cache was last dropped.</summary>
     public bool HasFailedFlush { get; private set; }
 
+    /// <summary>Continues with zeroes up to the largest size, so that disks of different sizes can be compared.</summary>
     public ReadOnlySpan<byte> Content => cache;
 
     /// <summary>The content in the page cache.</summary>

@@ -7,7 +7,13 @@ internal sealed record Profile
 {
     public required bool IsLatestWrite { get; init; }
 
+    /// <summary>The largest size of the disk.</summary>
     public required long DiskBytes { get; init; }
+
+    public required bool Grows { get; init; }
+
+    /// <summary>If the disk grows, its first size ends within a word of the dirty map.</summary>
+    public long FirstBytes => Grows ? (DiskBytes / 2) - 4096 : DiskBytes;
 
     /// <summary>The connection has the checkpoint extension. False simulates QEMU or an older agent.</summary>
     public required bool CarriesCheckpoints { get; init; }
@@ -74,6 +80,7 @@ internal sealed record Profile
             HasThirdNode = dice.Chance(0.25),
             RepeatsCalls = dice.Chance(0.2) ? 0.3 : 0,
             ResyncBytesPerSecond = dice.Chance(0.5) ? 0 : 200 << 10,
+            Grows = Dice.For(seed, "growth").Chance(0.3),
             VerifyBytesPerSecond = Dice.For(seed, "verify").Chance(0.5) ? 0 : 400 << 10,
         };
         return drawn.IsLatestWrite && dice.Chance(0.4) ? drawn with { CheckpointInterval = null } : drawn;

@@ -35,7 +35,7 @@ internal sealed class SimWorld : IDisposable
             Engine, NewDice("network"),
             (port, name) => new Wire(name, port == SimAgent.ReplicationPort ? Profile.LinkRequests : Guest.MaxInFlight, Violated));
         Registers = new((int)(Profile.DiskBytes / Medium.SectorBytes));
-        (Forced, Verifies) = (new(this), new(this));
+        (Forced, Verifies, Sizes) = (new(this), new(this), new(this));
         Arbiter = new(NewDice("arbiter"), new RecordRules(Violated, Synced, this), Trace);
         Checkpoints = new(this, Registers);
         (Acknowledgements, Clearing, Ancestry) = (new(this), new(this), new(this));
@@ -48,7 +48,7 @@ internal sealed class SimWorld : IDisposable
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "simulated", Uid = Uid },
             Spec = new ReplicatedVolumeSpec
             {
-                Size = new ByteQuantity(Profile.DiskBytes),
+                Size = new ByteQuantity(Profile.FirstBytes),
                 Buffer = new BufferSpec
                 {
                     SizeLimit = new ByteQuantity(Profile.BufferBytes),
@@ -89,6 +89,8 @@ internal sealed class SimWorld : IDisposable
     public ForcedFailovers Forced { get; }
 
     public VerifyChecks Verifies { get; }
+
+    public SizeChecks Sizes { get; }
 
     public AcknowledgementChecks Acknowledgements { get; }
 
@@ -222,6 +224,12 @@ internal sealed class SimWorld : IDisposable
         Coverage.Count("end:last checkpoint given up");
         Volume = Volume with { Spec =
             Volume.Spec with { Failover = Volume.Spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } } };
+    }
+
+    public void RequestSize(long sizeBytes)
+    {
+        Trace.Log($"the user asks for a size of {sizeBytes} bytes");
+        Volume = Volume with { Spec = Volume.Spec with { Size = new(sizeBytes) } };
     }
 
     public void Settle(VolumeIntent judged, IEnumerable<SettledRequest> settled)

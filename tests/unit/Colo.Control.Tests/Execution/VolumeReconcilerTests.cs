@@ -180,17 +180,17 @@ public sealed class VolumeReconcilerTests
     }
 
     [Fact]
-    public async Task A_larger_size_is_reported_and_the_volume_stays_protected_also_through_a_new_copy()
+    public async Task An_impossible_size_is_reported_and_the_volume_stays_protected_also_through_a_new_copy()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();
 
-        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = ByteQuantity.FromMebibytes(32) } };
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = new(VolumeRules.MaxSizeBytes) } };
         volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
         VolumeOutcome result = await volume.UntilAsync(
             r => volume.Intent.Resync is null && r.Status.Phase == VolumePhase.Protected, "rebuilt");
 
-        result.Status.Conditions.Single(c => c.Type == ConditionType.SpecApplied).Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
+        result.Status.Conditions.Single(c => c.Type == ConditionType.SpecApplied).Reason.ShouldBe(UnappliedSpec.CannotGrow);
     }
 
     [Fact]

@@ -51,19 +51,6 @@ public sealed class SpecAndDiskTests
             new UnappliedSpec(UnappliedSpec.NotSupported, "spec.storagePool is 'default', and the copy on node-a stays in pool 'fast'"));
     }
 
-    [Theory]
-    [InlineData(2048)]
-    [InlineData(512)]
-    public void Another_size_than_the_disks_is_reported_and_the_volume_continues(long diskMebibytes)
-    {
-        ByteQuantity size = ByteQuantity.FromMebibytes(diskMebibytes);
-        VolumePlan plan = Given.Plan(Given.Record(), Given.Primary() with { SizeBytes = size.Bytes }, Given.Secondary());
-
-        plan.State.ShouldBe(VolumeState.Protected);
-        plan.Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
-        plan.Unapplied.Message.ShouldBe($"spec.size cannot be changed by this version, except back to the size of the disk ({size})");
-    }
-
     [Fact]
     public void While_no_agent_answers_the_size_of_the_last_status_counts()
     {
@@ -73,7 +60,7 @@ public sealed class SpecAndDiskTests
         };
 
         input.SpecWithDiskSize.Size.ShouldBe(ByteQuantity.FromMebibytes(512));
-        VolumePlanner.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.ResizeNotSupported);
+        VolumePlanner.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.Growing);
     }
 
     [Fact]

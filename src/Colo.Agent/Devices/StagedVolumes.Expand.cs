@@ -1,0 +1,67 @@
+using Colo.Csi;
+using Colo.Linux.Devices;
+using Grpc.Core;
+using static Colo.Agent.Devices.NodeErrors;
+
+namespace Colo.Agent.Devices;
+
+/// <summary>Passes a growth of the volume on to the device and its filesystem. Each step can be repeated.</summary>
+internal sealed partial class StagedVolumes
+{
+    /// <summary>A front finds the new size when it reconnects to the grown primary, which takes about a second.</summary>
+    private static readonly TimeSpan GrowthPollInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <returns>The size of the device.</returns>
+    public async Task<long> ExpandAsync(string name, long requiredBytes, CancellationToken token)
+    {
+        long lengthBytes = 0;
+        await RunAsync(name, "expansion", async () => lengthBytes = await GrowAsync(name, requiredBytes, token), token);
+        return lengthBytes;
+    }
+
+    private async Task<long> GrowAsync(string name, long requiredBytes, CancellationToken token)
+    {
+        if (!volumes.TryGetValue(name, out StagedVolume? volume) || !volume.State.IsComplete)
+        {
+            throw Error(StatusCode.NotFound, $"Volume {name} is not staged on this node.");
+        }
+
+        await WaitForSizeAsync(volume, requiredBytes, token);
+        LoopDevice device = devices.Find(volume.State.Device) ?? throw new IOException("its device is gone");
+        await volume.StoreAsync(volume.State with { Front = volume.State.Front with { LengthBytes = volume.Front.LengthBytes } });
+
+        StageState state = volume.State;
+        VolumeTools tools = ToolsOf(name);
+        foreach (LoopDevice loop in device.FindReadOnlyViews().Prepend(device).Where(loop => loop.LengthBytes < state.Front.LengthBytes))
+        {
+            await tools.GrowDeviceAsync(loop, state.Front.LengthBytes);
+        }
+
+        if (state.Filesystem.Length == 0)
+        {
+            return state.Front.LengthBytes;
+        }
+
+        // Without the mount, resize2fs would work offline, which a crash can interrupt, and xfs_growfs would find the node's filesystem.
+        if (await tools.MountedAtAsync(state.StagingPath) != device.Path)
+        {
+            throw Error(StatusCode.FailedPrecondition, $"The filesystem is no longer mounted at {state.StagingPath}. Restart the pod.");
+        }
+
+        await (state.Filesystem == VolumeCapabilities.Xfs ? tools.GrowXfsAsync(state.StagingPath) : tools.GrowExt4Async(device));
+        return state.Front.LengthBytes;
+    }
+
+    private async Task WaitForSizeAsync(StagedVolume volume, long requiredBytes, CancellationToken token)
+    {
+        while (!volume.IsBroken && volume.Front.LengthBytes < requiredBytes)
+        {
+            await Task.Delay(GrowthPollInterval, time, token);
+        }
+
+        if (volume.IsBroken)
+        {
+            throw Error(StatusCode.FailedPrecondition, $"Volume {volume.State.Front.Name} cannot grow on this node. {volume.Obstacle}");
+        }
+    }
+}

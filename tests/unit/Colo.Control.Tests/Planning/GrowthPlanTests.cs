@@ -1,0 +1,79 @@
+using Colo.Contracts;
+
+namespace Colo.Control.Tests.Planning;
+
+/// <summary>The spec asks for 1 GiB, and the disks have half of that.</summary>
+public sealed class GrowthPlanTests
+{
+    private const long Wanted = 1 << 30;
+
+    private static readonly ObservedReplica Primary = Given.Primary() with { SizeBytes = Wanted / 2, MaxSizeBytes = Wanted };
+    private static readonly ObservedReplica Secondary = Given.Secondary() with { SizeBytes = Wanted / 2, MaxSizeBytes = Wanted };
+    private static readonly VolumeRecord Recorded = Given.Record() with { MinSizeBytes = Wanted };
+
+    [Fact]
+    public void The_record_changes_first_then_the_primary_then_the_secondary()
+    {
+        VolumeAction secondary = new VolumeAction.Grow("node-b", 7, Role.Secondary);
+        ObservedReplica grown = Primary with { SizeBytes = Wanted };
+
+        NextRecord(Given.Plan(Given.Record(), Primary, Secondary)).ShouldBe(Recorded);
+        Given.Plan(Recorded, Primary, Secondary).Actions.ShouldBe([new VolumeAction.Grow("node-a", 7, Role.Primary), secondary]);
+        Given.Plan(Recorded, grown, Secondary).Actions.ShouldBe([secondary]);
+        Given.Plan(Recorded, grown, Secondary with { SizeBytes = Wanted }).Unapplied.ShouldBeNull();
+    }
+
+    [Theory]
+    [InlineData(Wanted - 4096, "the pool on node-b has room for 1023Mi")]
+    [InlineData(null, "the agent of node-b is too old")]
+    public void Nothing_grows_unless_both_copies_can(long? maxSizeBytes, string reason)
+    {
+        VolumePlan plan = Given.Plan(Given.Record(), Primary, Secondary with { MaxSizeBytes = maxSizeBytes });
+
+        (plan.State, plan.Actions.Count, plan.Unapplied!.Reason).ShouldBe((VolumeState.Protected, 0, UnappliedSpec.CannotGrow));
+        plan.Unapplied.Message.ShouldContain(reason);
+    }
+
+    [Fact]
+    public void An_unreachable_secondary_delays_a_growth_only_while_it_is_in_sync()
+    {
+        ObservedReplica away = Given.Silent("node-b", 1);
+
+        Given.Plan(Given.Record(), Primary, away).Actions.ShouldBeEmpty();
+        NextRecord(Given.Plan(Given.Record(SecondaryState.Stale), Primary with { State = ReplicaState.Degraded }, away))
+            .MinSizeBytes.ShouldBe(Wanted);
+    }
+
+    [Fact]
+    public void A_failover_a_switchover_and_a_commit_go_before_a_growth()
+    {
+        Given.Plan(Recorded, Given.Silent("node-a", 60), Secondary).State.ShouldBe(VolumeState.TakingOver);
+        Given.Plan(Recorded, Primary, Secondary, intent: new() { SwitchOverTo = "node-b" }).State.ShouldBe(VolumeState.SwitchingOver);
+        Given.Plan(Recorded, Primary with { State = ReplicaState.FailingOver }, Secondary).State.ShouldBe(VolumeState.Committing);
+    }
+
+    [Fact]
+    public void A_smaller_copy_whose_agent_cannot_grow_it_does_not_take_over() =>
+        Given.Plan(Recorded, Given.Silent("node-a", 60), Secondary with { MaxSizeBytes = null }).Message.ShouldContain("must grow first");
+
+    [Fact]
+    public void A_growth_that_the_record_has_lost_is_recorded_again() =>
+        NextRecord(Given.Plan(Given.Record(), Primary with { SizeBytes = Wanted }, Secondary)).ShouldBe(Recorded);
+
+    [Fact]
+    public void A_size_below_that_of_the_disk_is_reported_and_the_volume_continues()
+    {
+        VolumePlan plan = Given.Plan(Given.Record(), Primary, Secondary, Given.Spec() with { Size = new(Wanted / 4) });
+
+        plan.State.ShouldBe(VolumeState.Protected);
+        plan.Unapplied.ShouldBe(new(UnappliedSpec.CannotShrink, "a disk cannot shrink: set spec.size to 512Mi or more"));
+    }
+
+    [Fact]
+    public void A_report_does_not_enlarge_the_other_copy_beyond_its_pool() =>
+        Given.Plan(Given.Record(), Primary with { MaxSizeBytes = Wanted / 2 }, Secondary with { SizeBytes = Wanted }).Actions
+            .ShouldBeEmpty();
+
+    private static VolumeRecord NextRecord(VolumePlan plan) =>
+        plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
+}
