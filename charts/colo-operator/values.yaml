@@ -94,10 +94,14 @@ csi:
   # true: the operator deletes the pods of a dead node that use our claims, so that they start elsewhere within seconds.
   # It then may delete any pod, and taint nodes.
   freePodsOfLostNodes: false
-  # builtin: the operator provisions volumes. sidecars: the stock external-provisioner does, in the operator's pod.
+  # builtin: the operator provisions and grows volumes. sidecars: the stock external-provisioner and external-resizer do, in its pod.
   controllers: builtin            # builtin | sidecars
   provisionerSidecar:             # only for sidecars
     image: registry.k8s.io/sig-storage/csi-provisioner:v5.2.0
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+  resizerSidecar:                 # only for sidecars
+    image: registry.k8s.io/sig-storage/csi-resizer:v1.13.2
     resources:
       requests: {cpu: 10m, memory: 64Mi}
   # Kubernetes does not allow changes to the last three settings. Delete the StorageClass before such an upgrade. Its volumes stay.

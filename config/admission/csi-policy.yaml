@@ -45,6 +45,45 @@ spec:
       reason: Forbidden
       message: the operator assigns no PersistentVolume to another provisioner
 ---
+# RBAC cannot limit the resizer to the claims of its own driver either. The operator may only report the progress of a growth.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-claims
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [UPDATE]
+        resources: [persistentvolumeclaims/status]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  validations:
+    # A claim that was bound to an existing PersistentVolume names no provisioner.
+    - expression: >-
+        !has(oldObject.metadata.annotations) || !('volume.kubernetes.io/storage-provisioner' in oldObject.metadata.annotations)
+        || oldObject.metadata.annotations['volume.kubernetes.io/storage-provisioner'] == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes no claim of another provisioner
+    # A write of the status can also change the metadata.
+    - expression: >-
+        object.status.?phase == oldObject.status.?phase && object.status.?accessModes == oldObject.status.?accessModes
+        && dyn(object.status).?capacity == dyn(oldObject.status).?capacity
+        && object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
+      reason: Forbidden
+      message: the operator changes only the conditions and the allocated resources of a claim
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -57,4 +96,18 @@ metadata:
     app.kubernetes.io/component: operator
 spec:
   policyName: colo-operator-persistent-volumes
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-claims
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-claims
   validationActions: [Deny]

@@ -12,7 +12,7 @@ metadata:
 provisioner: csi.colo.dev
 reclaimPolicy: Delete
 volumeBindingMode: WaitForFirstConsumer
-allowVolumeExpansion: false
+allowVolumeExpansion: true
 parameters:
   storagePool: default
 ---

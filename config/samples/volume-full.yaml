@@ -5,7 +5,7 @@ metadata:
   name: db-disk
   namespace: vms
 spec:
-  size: 20Gi                      # cannot be changed by this version
+  size: 20Gi                      # may be raised while the disk is in use
   mode: HighAvailability          # HighAvailability | MicroCheckpoint | Colo
   storagePool: default            # one of the chart's agent.pools
   placement:

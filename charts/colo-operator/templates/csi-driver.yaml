@@ -26,7 +26,7 @@ metadata:
 provisioner: csi.colo.dev
 reclaimPolicy: {{ .reclaimPolicy }}
 volumeBindingMode: {{ .volumeBindingMode }}
-allowVolumeExpansion: false
+allowVolumeExpansion: true
 parameters:
   {{- toYaml (merge (dict) .parameters (dict "storagePool" (first $.Values.agent.pools).name)) | nindent 2 }}
 {{- with .mountOptions }}

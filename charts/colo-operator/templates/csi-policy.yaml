@@ -48,4 +48,47 @@ metadata:
 spec:
   policyName: {{ include "colo-operator.fullname" . }}-persistent-volumes
   validationActions: [Deny]
+---
+# RBAC cannot limit the resizer to the claims of its own driver either. The operator may only report the progress of a growth.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-claims
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [UPDATE]
+        resources: [persistentvolumeclaims/status]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    # A claim that was bound to an existing PersistentVolume names no provisioner.
+    - expression: >-
+        !has(oldObject.metadata.annotations) || !('volume.kubernetes.io/storage-provisioner' in oldObject.metadata.annotations)
+        || oldObject.metadata.annotations['volume.kubernetes.io/storage-provisioner'] == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes no claim of another provisioner
+    # A write of the status can also change the metadata.
+    - expression: >-
+        object.status.?phase == oldObject.status.?phase && object.status.?accessModes == oldObject.status.?accessModes
+        && dyn(object.status).?capacity == dyn(oldObject.status).?capacity
+        && object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
+      reason: Forbidden
+      message: the operator changes only the conditions and the allocated resources of a claim
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-claims
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ include "colo-operator.fullname" . }}-claims
+  validationActions: [Deny]
 {{- end }}

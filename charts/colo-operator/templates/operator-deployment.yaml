@@ -151,6 +151,22 @@ spec:
             {{- toYaml .Values.csi.provisionerSidecar.resources | nindent 12 }}
           volumeMounts:
             - {name: csi, mountPath: /csi}
+        - name: csi-resizer
+          image: {{ .Values.csi.resizerSidecar.image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - --csi-address=/csi/csi.sock
+            - --timeout=60s
+            - --leader-election
+            - --handle-volume-inuse-error=false   # volumes grow while they are in use, so it need not watch all pods
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            {{- toYaml .Values.csi.resizerSidecar.resources | nindent 12 }}
+          volumeMounts:
+            - {name: csi, mountPath: /csi}
         {{- end }}
       volumes:
         - name: tmp

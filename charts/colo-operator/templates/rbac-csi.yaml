@@ -9,6 +9,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch]
+  # The resizer reports its progress in the claim's status.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims/status]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, list, watch, create, patch, delete]
@@ -63,7 +67,7 @@ rules:
     verbs: [get, list, watch, create, update, patch, delete]
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
-    resourceNames: [csi-colo-dev]
+    resourceNames: [csi-colo-dev, external-resizer-csi-colo-dev]
     verbs: [update]
   # The sidecar follows the owners of its pod to the Deployment.
   - apiGroups: [""]

@@ -115,6 +115,7 @@ public static class OperatorHost
             services.AddSingleton<DriverVolumes>();
             services.AddSingleton<StorageWatch>();
             services.AddSingleton<Provisioner>();
+            services.AddSingleton<Resizer>();
             services.AddSingleton<ClassPublisher>();
             services.AddSingleton<StorageControllers>();
         }

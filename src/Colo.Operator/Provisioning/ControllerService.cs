@@ -12,11 +12,12 @@ namespace Colo.Operator.Provisioning;
 internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time) : Csi.Controller.ControllerBase
 {
     /// <summary>Below the timeout that the chart gives the sidecar, so that the claim's Event says why the volume is not ready.</summary>
-    private static readonly TimeSpan CreateTimeout = TimeSpan.FromSeconds(45);
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(45);
 
     private static readonly TimeSpan CachePollInterval = TimeSpan.FromMilliseconds(100);
 
-    private static readonly RpcType[] Capabilities = [RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter];
+    private static readonly RpcType[] Capabilities =
+        [RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume];
 
     private readonly ConcurrentDictionary<string, bool> busyVolumes = new(StringComparer.Ordinal);
 
@@ -44,6 +45,32 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
             await volumes.DeleteAsync(request.VolumeId, context.CancellationToken);
             return new DeleteVolumeResponse();
         });
+
+    /// <summary>The node must act also for a block volume, because its loop device keeps its size.</summary>
+    public override Task<ControllerExpandVolumeResponse> ControllerExpandVolume(
+        ControllerExpandVolumeRequest request, ServerCallContext context)
+    {
+        string name = RequireId(request.VolumeId);
+        ByteQuantity wanted = VolumeOrder.ParseExpansion(request.CapacityRange);
+        return RunExclusivelyAsync(name, async () =>
+        {
+            long start = time.GetTimestamp();
+            ByteQuantity? size;
+            while ((size = await volumes.GrowAsync(name, wanted, context.CancellationToken)) is null)
+            {
+                if (time.GetElapsedTime(start) > WaitTimeout)
+                {
+                    throw CsiError.Of(
+                        StatusCode.DeadlineExceeded,
+                        $"The volume {volumes.KeyOf(name)} has not grown yet: {volumes.Cached(name)?.Value.Status?.Message}");
+                }
+
+                await Task.Delay(CachePollInterval, time, context.CancellationToken);
+            }
+
+            return new ControllerExpandVolumeResponse { CapacityBytes = size.Value.Bytes, NodeExpansionRequired = true };
+        });
+    }
 
     public override async Task<ValidateVolumeCapabilitiesResponse> ValidateVolumeCapabilities(
         ValidateVolumeCapabilitiesRequest request, ServerCallContext context)
@@ -78,7 +105,7 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
         long start = time.GetTimestamp();
         while (!DriverVolumes.IsUsable(volume.Value))
         {
-            if (time.GetElapsedTime(start) > CreateTimeout)
+            if (time.GetElapsedTime(start) > WaitTimeout)
             {
                 throw CsiError.Of(StatusCode.DeadlineExceeded, $"The volume {volume.Key} is not ready yet: {volume.Value.Status?.Message}");
             }

@@ -109,6 +109,36 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
     public PlacementCapacity Capacity(ReplicatedVolumeSpec spec) =>
         Placement.Capacity(spec with { Size = new(VolumeOrder.MinBytes) }, Nodes);
 
+    /// <summary>Raises the size in the volume's spec. It lowers only a size that has turned out to be impossible.</summary>
+    /// <returns>The size of the disk, or null while that is below <paramref name="wanted"/>.</returns>
+    public async Task<ByteQuantity?> GrowAsync(string name, ByteQuantity wanted, CancellationToken token)
+    {
+        if ((Cached(name) ?? await FindAsync(name, token)) is not { IsBeingDeleted: false } volume)
+        {
+            throw CsiError.Of(StatusCode.NotFound, $"The volume {KeyOf(name)} does not exist.");
+        }
+
+        if (volume.Value.Status is not { Size: { } size } status)
+        {
+            return null;
+        }
+
+        string? refusal = status.ObservedGeneration != volume.Metadata.Generation ? null
+            : status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Reason: UnappliedSpec.CannotGrow })?.Message;
+        ByteQuantity target = new(Math.Max(wanted.Bytes, Math.Max(size.Bytes, status.MinSizeBytes ?? 0)));
+        if (volume.Value.Spec.Size.Bytes < target.Bytes || (refusal is not null && volume.Value.Spec.Size != target))
+        {
+            await PatchAsync(volume, new() { ["spec"] = new JsonObject { ["size"] = target.ToString() } }, token);
+        }
+        else if (refusal is not null && size.Bytes < wanted.Bytes)
+        {
+            // The stock resizer accepts a smaller request only after a final error, and RESOURCE_EXHAUSTED is none.
+            throw CsiError.Of(StatusCode.OutOfRange, $"Volume {volume.Key}: {refusal}.");
+        }
+
+        return size.Bytes >= wanted.Bytes ? size : null;
+    }
+
     /// <summary>Requests the deletion. The volume's finalizers then remove the replicas. An unknown volume is no error.</summary>
     public async Task DeleteAsync(string name, CancellationToken token)
     {

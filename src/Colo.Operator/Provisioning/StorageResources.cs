@@ -47,10 +47,19 @@ internal static class StorageResources
 }
 
 /// <summary>
-/// The part of a PersistentVolumeClaim that the provisioner reads. Quantities stay text, because the client library would compute all
+/// The part of a PersistentVolumeClaim that the operator reads. Quantities stay text, because the client library would compute all
 /// digits of one such as 1e999999999.
 /// </summary>
-internal sealed record Claim(ClaimSpec Spec);
+internal sealed record Claim(ClaimSpec Spec, ClaimStatus? Status = null)
+{
+    public long RequestedBytes => Spec.Resources.Requests?.ToBytes() ?? 0;
+
+    /// <summary>The claim is bound and requests more than it has.</summary>
+    public bool WantsToGrow => Status is { Phase: "Bound", Capacity: { } capacity } && RequestedBytes > capacity.ToBytes();
+}
+
+internal sealed record ClaimStatus(
+    string? Phase, ClaimQuantity? Capacity, ClaimQuantity? AllocatedResources, IReadOnlyList<JsonElement>? Conditions);
 
 internal sealed record ClaimSpec
 {

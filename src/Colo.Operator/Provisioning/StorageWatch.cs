@@ -28,6 +28,7 @@ internal sealed class StorageWatch : IDisposable
         (this.cluster, this.options) = (cluster, options);
         Volumes = new("provisioner", new WorkQueueOptions(), time);
         Classes = new("storageclass", new WorkQueueOptions(), time);
+        GrowingClaims = new("resizer", new WorkQueueOptions(), time);
         claims = new(api, StorageResources.Claims, new InformerOptions(), time, log);
         persistentVolumes = new(api, StorageResources.PersistentVolumes, new InformerOptions(), time, log);
         classes = new(api, StorageResources.Classes, new InformerOptions(), time, log);
@@ -40,6 +41,8 @@ internal sealed class StorageWatch : IDisposable
 
     public WorkQueue Classes { get; }
 
+    public WorkQueue GrowingClaims { get; }
+
     public Task Synced =>
         Task.WhenAll(options.RunsProvisioner ? claims.Synced : Task.CompletedTask, persistentVolumes.Synced, classes.Synced);
 
@@ -47,6 +50,10 @@ internal sealed class StorageWatch : IDisposable
 
     /// <summary>Returns the claim that would get a volume of this name, unless it is bound or being deleted.</summary>
     public Resource<Claim>? UnboundClaim(string volumeName) => unboundClaims.GetValueOrDefault(volumeName);
+
+    public Resource<Claim>? Claim(ObjectKey key) => claims.Get(key);
+
+    public Resource<V1PersistentVolume>? PersistentVolume(string name) => persistentVolumes.Get(new("", name));
 
     /// <summary>Returns null if the class does not exist or belongs to another driver.</summary>
     public Resource<V1StorageClass>? Class(string name) =>
@@ -76,10 +83,16 @@ internal sealed class StorageWatch : IDisposable
     {
         Volumes.Dispose();
         Classes.Dispose();
+        GrowingClaims.Dispose();
     }
 
     private void OnClaim(ResourceChange<Claim> change)
     {
+        if (change.New is { Value.WantsToGrow: true })
+        {
+            GrowingClaims.Add(change.Key);
+        }
+
         string name = ClaimTranslation.VolumeNameOf((change.New ?? change.Old)!);
         if (change.New is { IsBeingDeleted: false, Value.Spec.VolumeName: "" } unbound)
         {

@@ -47,12 +47,7 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
         }
 
         CapacityRange range = request.CapacityRange ?? new();
-        if (range.RequiredBytes < 0 || range.LimitBytes < 0)
-        {
-            throw CsiError.Invalid("The capacity range must not be negative.");
-        }
-
-        long limitBytes = range.LimitBytes == 0 ? long.MaxValue : range.LimitBytes;
+        long limitBytes = LimitOf(range);
         bool isXfs = request.VolumeCapabilities.Any(c => c.Mount?.FsType == VolumeCapabilities.Xfs);
         ByteQuantity size = ChooseSize(range.RequiredBytes, limitBytes, isXfs ? MinXfsBytes : MinBytes);
         Topology? preferred = request.AccessibilityRequirements?.Preferred.FirstOrDefault();
@@ -67,6 +62,21 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
         };
     }
 
+    /// <summary>The size to which a volume must grow.</summary>
+    /// <exception cref="RpcException">No volume can have such a size.</exception>
+    public static ByteQuantity ParseExpansion(CapacityRange? range)
+    {
+        if (range is not { RequiredBytes: > 0 })
+        {
+            throw CsiError.Invalid("The capacity range must name the required bytes.");
+        }
+
+        return range.RequiredBytes <= VolumeRules.MaxSizeBytes
+            ? ChooseSize(range.RequiredBytes, LimitOf(range), GrainBytes)
+            : throw CsiError.Of(
+                StatusCode.OutOfRange, $"The size must be at most {new ByteQuantity(VolumeRules.MaxSizeBytes)}. Request less storage.");
+    }
+
     public static string? WhyUnsupported(IEnumerable<VolumeCapability> capabilities) =>
         capabilities.Select(VolumeCapabilities.WhyUnsupported).FirstOrDefault(reason => reason is not null);
 
@@ -75,6 +85,11 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
         existing.Size.Bytes < RequiredBytes || existing.Size.Bytes > LimitBytes ? $"it has the size {existing.Size}"
         : ClassParameters.FirstDifference(existing, Spec) is { } parameter ? $"it has another value of {parameter}"
         : null;
+
+    private static long LimitOf(CapacityRange range) =>
+        range.RequiredBytes < 0 || range.LimitBytes < 0 ? throw CsiError.Invalid("The capacity range must not be negative.")
+        : range.LimitBytes == 0 ? long.MaxValue
+        : range.LimitBytes;
 
     private static ByteQuantity ChooseSize(long requiredBytes, long limitBytes, long minBytes)
     {

@@ -31,6 +31,7 @@ public sealed class RbacTests(InstalledChart cluster)
         (Operator, "get", "pods", ColoChart.Namespace),
         (Operator, "create,delete", Volumes, ColoChart.Namespace),
         (Operator, "get,list,watch", "persistentvolumeclaims", "vms"),
+        (Operator, "patch", "persistentvolumeclaims/status", "vms"),
         (Operator, "get,list,watch,create,patch,delete", "persistentvolumes", "-"),
         (Operator, "list,watch", "storageclasses.storage.k8s.io", "-"),
         (Operator, "get,create,patch", "csistoragecapacities.storage.k8s.io", ColoChart.Namespace),

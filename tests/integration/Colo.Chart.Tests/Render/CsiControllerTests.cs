@@ -35,9 +35,9 @@ public sealed class CsiControllerTests
     {
         JsonArray containers = (await ColoChart.TemplateAsync(ColoChart.Newest, "--set", "csi.controllers=sidecars"))
             .Single(m => m.Kind == "Deployment").Spec["template"]!["spec"]!["containers"]!.AsArray();
-        containers.Select(c => (string?)c!["name"]).ShouldBe(["operator", "csi-provisioner"]);
+        containers.Select(c => (string?)c!["name"]).ShouldBe(["operator", "csi-provisioner", "csi-resizer"]);
         containers[0]!["args"]!.ToJsonString().ShouldContain("--csi-socket=/csi/csi.sock");
-        containers[1]!["args"]!.ToJsonString().ShouldContain("--csi-address=/csi/csi.sock");
+        containers.Skip(1).ShouldAllBe(c => c!["args"]!.ToJsonString(null).Contains("--csi-address=/csi/csi.sock"));
         containers.ShouldAllBe(c => c!["volumeMounts"]!.AsArray().Any(m => (string?)m!["mountPath"] == "/csi"));
     }
 }

@@ -37,21 +37,43 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task GetPluginCapabilities_should_return_appropriate_capabilities() =>
-        (await Identity.GetPluginCapabilitiesAsync(new(), cancellationToken: Token)).Capabilities.Select(c => c.Service.Type)
-            .ShouldBe([ServiceType.ControllerService, ServiceType.VolumeAccessibilityConstraints]);
+    public async Task GetPluginCapabilities_should_return_appropriate_capabilities()
+    {
+        GetPluginCapabilitiesResponse plugin = await Identity.GetPluginCapabilitiesAsync(new(), cancellationToken: Token);
+        plugin.Capabilities.Select(c => c.Service?.Type)
+            .ShouldBe([ServiceType.ControllerService, ServiceType.VolumeAccessibilityConstraints, null]);
+        plugin.Capabilities[^1].VolumeExpansion.Type.ShouldBe(PluginCapability.Types.VolumeExpansion.Types.Type.Online);
+    }
 
     [Fact]
     public async Task Probe_should_return_appropriate_information() =>
         (await Identity.ProbeAsync(new(), cancellationToken: Token)).Ready.ShouldBe(true);
 
     [Fact]
-    public async Task ControllerGetCapabilities_should_return_appropriate_capabilities()
-    {
+    public async Task ControllerGetCapabilities_should_return_appropriate_capabilities() =>
         (await Controller.ControllerGetCapabilitiesAsync(new(), cancellationToken: Token)).Capabilities.Select(c => c.Rpc.Type)
-            .ShouldBe([RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter]);
-        await ShouldFailAsync(
-            Controller.ControllerExpandVolumeAsync(new(), cancellationToken: Token).ResponseAsync, StatusCode.Unimplemented);
+            .ShouldBe([RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume]);
+
+    [Fact]
+    public Task ExpandVolume_should_fail_if_no_volume_id_is_given() => ShouldFailAsync(ExpandAsync("", Size), StatusCode.InvalidArgument);
+
+    [Fact]
+    public Task ExpandVolume_should_fail_if_no_capacity_range_is_given() => ShouldFailAsync(
+        Controller.ControllerExpandVolumeAsync(new() { VolumeId = name }, cancellationToken: Token).ResponseAsync,
+        StatusCode.InvalidArgument);
+
+    [Fact]
+    public Task ExpandVolume_should_fail_if_the_volume_does_not_exist() => ShouldFailAsync(ExpandAsync(name, Size), StatusCode.NotFound);
+
+    [Fact]
+    public async Task ExpandVolume_should_work()
+    {
+        await CreateAsync();
+        await ShouldFailAsync(ExpandAsync(name, 60L << 40), StatusCode.OutOfRange);
+
+        ControllerExpandVolumeResponse grown = new() { CapacityBytes = 2 * Size, NodeExpansionRequired = true };
+        (await ExpandAsync(name, (2 * Size) - 1)).ShouldBe(grown);
+        (await ExpandAsync(name, Size)).ShouldBe(grown);
     }
 
     [Fact]
@@ -270,6 +292,10 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         change?.Invoke(request);
         return (await Controller.CreateVolumeAsync(request, cancellationToken: Token)).Volume;
     }
+
+    private async Task<ControllerExpandVolumeResponse> ExpandAsync(string id, long sizeBytes) =>
+        await Controller.ControllerExpandVolumeAsync(
+            new() { VolumeId = id, CapacityRange = new() { RequiredBytes = sizeBytes } }, cancellationToken: Token);
 
     private async Task DeleteAsync(string id) => await Controller.DeleteVolumeAsync(new() { VolumeId = id }, cancellationToken: Token);
 

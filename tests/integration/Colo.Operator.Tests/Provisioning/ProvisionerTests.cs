@@ -14,6 +14,7 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
     private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
     private const string Late = """ "volumeBindingMode": "WaitForFirstConsumer" """;
     private const string Retain = """ "reclaimPolicy": "Retain" """;
+    private const string Expandable = """ "allowVolumeExpansion": true """;
 
     /// <summary>The name of this test's claim and class.</summary>
     private readonly string name = cluster.NewName();
@@ -310,6 +311,57 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
         (await CreateOursAsync("", "\"nodeStageSecretRef\": {\"name\": \"a\", \"namespace\": \"b\"},")).ShouldContain("names a Secret");
     }
 
+    [Fact]
+    public async Task The_operators_token_writes_only_the_progress_of_its_own_claims()
+    {
+        await CreateClaimAsync(Late);
+        const string Denied = "only the conditions and the allocated resources";
+        await Eventually.TrueAsync(
+            async () => (await PatchAsync("""{"status": {"capacity": {"storage": "1Gi"}}}""")).Contains(Denied), "the policy applies");
+        (await PatchAsync("""{"metadata": {"annotations": {"a": "b"}}}""")).ShouldContain(Denied);
+
+        await cluster.PatchAsync(Claim, """{"metadata": {"annotations": {"volume.kubernetes.io/storage-provisioner": "other"}}}""");
+        (await PatchAsync("""{"status": {"allocatedResources": {"storage": "1Gi"}}}""")).ShouldContain("another provisioner");
+
+        // Unlike the operator, kubectl reads the status before it writes. The group allows that.
+        async Task<string> PatchAsync(string json) => (await cluster.Colo.Server.Admin.RunAsync(
+            "patch", "pvc", name, "-n", "default", "--subresource=status", "--type=merge", "--dry-run=server", "-p", json,
+            $"--as=system:serviceaccount:{cluster.Colo.Namespace}:colo-operator", "--as-group=system:masters")).Error;
+    }
+
+    [Fact]
+    public async Task A_claim_that_asks_for_too_much_gets_an_Event_and_grows_after_a_smaller_request()
+    {
+        await CreateClaimAsync(Expandable);
+        await BoundAsync();
+
+        await RequestAsync("60Ti");
+        await EventAsync(name, "cannot grow to 60Ti, because the pool on");
+        await EventAsync(volume, "cannot grow to 60Ti, because the pool on");
+        await ResizeIsAsync("ControllerResizeError", "ControllerResizeInfeasible", "60Ti");
+
+        await RequestAsync("32Mi");
+        await WaitsForNodeAsync("32Mi");
+        await EventAsync(volume, "has grown from 16Mi to 32Mi");
+    }
+
+    [Theory, Trait("Run", "faults")]
+    [InlineData($"PATCH {VolumesPath}/")]
+    [InlineData($"PATCH {Claims}/")]
+    [InlineData($"PATCH {PersistentVolumesPath}/")]
+    public async Task A_claim_grows_although_the_operator_crashes(string write)
+    {
+        await CreateClaimAsync(Expandable);
+        await BoundAsync();
+        await cluster.StopOperatorAsync();
+        await RequestAsync("32Mi");
+
+        await CrashAfterAsync(write + (write.Contains(Claims) ? name : volume));
+        await RunOperatorAsync();
+
+        await WaitsForNodeAsync("32Mi");
+    }
+
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private Task RunOperatorAsync() => cluster.RunOperatorAsync(withSocket: false);
@@ -350,6 +402,22 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
          "spec": {"storageClassName": "{{name}}", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "16Mi"},
                   "persistentVolumeReclaimPolicy": "{{policy}}", "csi": {"driver": "csi.colo.dev", "volumeHandle": "{{volume}}"} } }
         """);
+
+    private Task RequestAsync(string size) =>
+        cluster.PatchAsync(Claim, $$"""{"spec": {"resources": {"requests": {"storage": "{{size}}"} } } }""");
+
+    private async Task WaitsForNodeAsync(string size)
+    {
+        await ResizeIsAsync("FileSystemResizePending", "NodeResizePending", size);
+        ((string?)(await cluster.GetAsync(PersistentVolume))["spec"]!["capacity"]!["storage"]).ShouldBe(size);
+        (await ReadVolumeAsync()).Status!.Size.ToString().ShouldBe(size);
+    }
+
+    private Task ResizeIsAsync(string condition, string state, string size) => Eventually.TrueAsync(
+        async () => (await cluster.GetAsync(Claim))["status"] is { } status && status["conditions"] is JsonArray { Count: 1 } conditions
+            && ((string?)conditions[0]!["type"], (string?)status["allocatedResourceStatuses"]!["storage"]) == (condition, state)
+            && (string?)status["allocatedResources"]!["storage"] == size,
+        $"the claim has only the condition {condition}");
 
     private Task SelectNodeAsync(string node) =>
         cluster.PatchAsync(Claim, $$"""{"metadata": {"annotations": {"volume.kubernetes.io/selected-node": "{{node}}"} } }""");
