@@ -19,7 +19,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network,
     /// and the claim at /data.
     /// </summary>
-    public async Task ApplyAsync(string script, string volumeMode = "Filesystem")
+    public async Task ApplyAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo")
     {
         bool isBlock = volumeMode == "Block";
         await cluster.Kubectl.ApplyAsync(
@@ -28,7 +28,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
             kind: PersistentVolumeClaim
             metadata: {name: {{name}}}
             spec:
-              storageClassName: colo
+              storageClassName: {{storageClass}}
               accessModes: [ReadWriteOnce]
               volumeMode: {{volumeMode}}
               resources: {requests: {storage: 256Mi} }
@@ -85,6 +85,18 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
 
     public Task WaitProtectedAsync() =>
         Poll.UntilAsync($"{name} is Protected", async () => await FieldAsync("status.phase") is var now && now == "Protected" ? null : now);
+
+    /// <summary>Returns when the kubelet reports the new capacity.</summary>
+    public async Task GrowAsync(string size)
+    {
+        await cluster.Kubectl.OutputAsync(
+            "patch", "pvc", name, "-p", $$"""{"spec": {"resources": {"requests": {"storage": "{{size}}"} } } }""");
+        await Poll.UntilAsync(
+            $"{name} has {size}",
+            async () => await cluster.Kubectl.OutputAsync("get", "pvc", name, "-o", "jsonpath={.status.capacity.storage}") is var now
+                && now.Trim() == size ? null : now,
+            2 * Poll.StepTimeout); // The kubelet looks for a growth once a minute.
+    }
 
     /// <summary>Fails unless the volume, its files, its mounts and its loop devices disappear from all nodes.</summary>
     public async ValueTask DisposeAsync()

@@ -40,11 +40,11 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         return volume;
     }
 
-    internal async Task<Claim> ClaimAsync(string script, string volumeMode = "Filesystem")
+    internal async Task<Claim> ClaimAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo")
     {
         Claim claim = new(cluster, Measurements.ObjectName);
         volumes.Add(claim);
-        await claim.ApplyAsync(script, volumeMode);
+        await claim.ApplyAsync(script, volumeMode, storageClass);
         return claim;
     }
 

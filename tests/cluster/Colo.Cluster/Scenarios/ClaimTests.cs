@@ -52,6 +52,34 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
+    /// <summary>Uses XFS, because ext4 grows only with CAP_SYS_RESOURCE, which a test machine may lack.</summary>
+    [Fact]
+    public async Task Claim_that_grows_while_it_writes()
+    {
+        await Cluster.Kubectl.ApplyAsync(
+            """
+            apiVersion: storage.k8s.io/v1
+            kind: StorageClass
+            metadata: {name: colo-xfs}
+            provisioner: csi.colo.dev
+            volumeBindingMode: WaitForFirstConsumer
+            allowVolumeExpansion: true
+            parameters: {csi.storage.k8s.io/fstype: xfs}
+            """);
+        await WithDatabaseAsync(
+            async (claim, client, node) =>
+            {
+                await claim.GrowAsync("512Mi");
+                await client.WaitForCommitsAsync();
+                client.Errors.ShouldBe(0);
+
+                // More than the former 301Mi.
+                string mount = $"/var/lib/kubelet/plugins/kubernetes.io/csi/*/{await claim.FieldAsync("metadata.name")}/globalmount";
+                await ClusterSettings.ScriptAsync("node.sh", "sh", node.Name, "sh", "-c", $"cd {mount} && fallocate --length 320m large");
+            },
+            "colo-xfs");
+    }
+
     [Fact]
     public Task Claim_whose_agents_are_upgraded() => WithDatabaseAsync(async (_, client, _) =>
     {
@@ -138,11 +166,11 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     /// <param name="fault">Gets the node that runs the database.</param>
-    private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault)
+    private async Task WithDatabaseAsync(Func<Claim, DatabaseClient, Node, Task> fault, string storageClass = "colo")
     {
         long start = Stopwatch.GetTimestamp();
         await using DatabaseClient client = new(Cluster.Nodes);
-        Claim claim = await ClaimAsync(DatabaseClient.Server);
+        Claim claim = await ClaimAsync(DatabaseClient.Server, storageClass: storageClass);
         await client.WaitForCommitsAsync();
         Measurements.Add("apply to commits", Stopwatch.GetElapsedTime(start));
 

@@ -46,8 +46,8 @@ public sealed class ProvisionTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Forbidden_changes_rejected()
     {
         Volume volume = await VolumeAsync();
-        (await Cluster.Kubectl.RunAsync("patch", "rvol", volume.Name, "--type=merge", "-p", """{"spec": {"size": "32Mi"}}"""))
-            .Error.ShouldContain("cannot be changed by this version");
+        (await Cluster.Kubectl.RunAsync("patch", "rvol", volume.Name, "--type=merge", "-p", """{"spec": {"size": "4Mi"}}"""))
+            .Error.ShouldContain("cannot be set below the size of the disk");
 
         // The token that the kubelet gave to the secondary's agent.
         string token = (await ClusterSettings.ScriptAsync(
