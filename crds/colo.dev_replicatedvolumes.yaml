@@ -360,6 +360,10 @@ spec:
                 description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized, consumers and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
+              recordRollbackTerm:
+                description: The last term that may have begun without some acknowledged writes. Guests of earlier terms are disconnected.
+                type: integer
+                format: int64
               recordId:
                 description: Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.
                 type: string
@@ -463,10 +467,10 @@ spec:
                 type: object
                 properties:
                   unix:
-                    description: Path of the unix socket.
+                    description: Path of the unix socket, on the nodes of both replicas.
                     type: string
                   tcp:
-                    description: Host and port.
+                    description: URI for NBD clients over TCP. With the chart it names a Service, and does not change.
                     type: string
                   uri:
                     description: "URI for NBD clients, such as nbd+unix:///export?socket=/path."

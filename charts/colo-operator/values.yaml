@@ -57,7 +57,7 @@ agent:
   # Agents use the host network, so that disks do not depend on the pod network and keep their addresses after a restart.
   listenAddress: 0.0.0.0
   ports: {grpc: 9540, replication: 9541, guest: 9542, metrics: 9543}
-  # Also serves the disks over TCP, for guests in the pod network.
+  # Also serves the disks over TCP, behind one Service, for guests in the pod network. Implies guestSocket.anyNode.
   guestTcp:
     enabled: false
     listenAddress: 0.0.0.0
@@ -68,6 +68,9 @@ agent:
   guestSocket:
     group: 107                    # group ID; null: root
     mode: "0660"
+    # false: a guest can open a disk on the nodes of its two replicas.
+    # true: on any node. Every agent, and the sockets' group on every node, can then read and write each volume that no pod uses.
+    anyNode: false
   logFormat: json                 # json | text
   extraArgs: []                   # see colo-agent --help
   priorityClassName: system-node-critical

@@ -71,6 +71,12 @@ internal static partial class AgentLog
     [LoggerMessage(1452, LogLevel.Error, "volume {Volume}: the front fails all requests from now on. {Reason}")]
     public static partial void FrontFailed(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1470, LogLevel.Information, "volume {Volume}: a guest continues with the primary on {Primary}, term {Term}: {Reason}")]
+    public static partial void GuestFollowed(this ILogger log, string volume, string primary, long term, string reason);
+
+    [LoggerMessage(1471, LogLevel.Warning, "volume {Volume}: a guest is disconnected: {Reason}")]
+    public static partial void GuestDisconnected(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);
 

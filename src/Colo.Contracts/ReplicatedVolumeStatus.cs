@@ -42,6 +42,9 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public long? RecordRevision { get; init; }
 
+    /// <summary>The last term that may have begun without some acknowledged writes. Guests of earlier terms are disconnected.</summary>
+    public long? RecordRollbackTerm { get; init; }
+
     /// <summary>Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.</summary>
     public string? RecordId { get; init; }
 
@@ -155,10 +158,10 @@ public sealed record WaitingConsumer
 
 public sealed record VolumeEndpoint
 {
-    /// <summary>Path of the unix socket.</summary>
+    /// <summary>Path of the unix socket, on the nodes of both replicas.</summary>
     public string? Unix { get; init; }
 
-    /// <summary>Host and port.</summary>
+    /// <summary>URI for NBD clients over TCP. With the chart it names a Service, and does not change.</summary>
     public string? Tcp { get; init; }
 
     /// <summary>URI for NBD clients, such as <c>nbd+unix:///export?socket=/path</c>.</summary>

@@ -72,6 +72,9 @@ spec:
             - --memory-buffer-directory={{ .Values.agent.memoryBuffer.path }}{{ if eq .Values.agent.memoryBuffer.type "emptyDir" }}/agent{{ end }}
             - --grpc-listen={{ .Values.agent.listenAddress }}:{{ .Values.agent.ports.grpc }}
             - --replication-listen={{ .Values.agent.listenAddress }}:{{ .Values.agent.ports.replication }}
+            {{- if or .Values.agent.guestTcp.enabled .Values.agent.guestSocket.anyNode }}
+            - --guest-nodes=all
+            {{- end }}
             {{- if .Values.agent.guestTcp.enabled }}
             - --guest-listen={{ .Values.agent.guestTcp.listenAddress }}:{{ .Values.agent.ports.guest }}
             - --guest-tls={{ .Values.agent.guestTcp.tls }}

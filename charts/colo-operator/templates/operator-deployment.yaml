@@ -59,6 +59,8 @@ spec:
             - --workers={{ .Values.operator.workers }}
             {{- if .Values.agent.guestTcp.enabled }}
             - --guest-tcp=true
+            {{- $scheme := ternary "nbd" "nbds" (or (eq .Values.agent.guestTcp.tls "none") (eq .Values.tls.mode "none")) }}
+            - --guest-address={{ $scheme }}://{{ include "colo-operator.agentName" . }}.{{ .Release.Namespace }}.svc:{{ .Values.agent.ports.guest }}
             {{- end }}
             {{- if .Values.csi.enabled }}
             - --csi=true

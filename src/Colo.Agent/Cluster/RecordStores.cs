@@ -15,15 +15,22 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease)
                 lease)
         : new UnavailableStore(spec);
 
+    internal FrontRecord OfGuests(ReplicaSpec spec) => spec.ArbiterKubernetes && cluster.IsEnabled
+        ? Of(new GuestVolume(spec.Namespace, spec.Name, spec.Uid), spec.ArbiterDirectory)
+        : new(Of(spec), _ => Task.FromResult(false));
+
+    internal FrontRecord Of(FrontSpec spec, string arbiterDirectory) =>
+        Of(new GuestVolume(spec.Namespace, spec.Name, spec.Uid), arbiterDirectory);
+
     /// <summary>Without Kubernetes, a deleted volume looks like one whose record is lost. Its front then waits.</summary>
-    internal FrontRecord Of(FrontSpec spec, string arbiterDirectory)
+    internal FrontRecord Of(GuestVolume named, string arbiterDirectory)
     {
         if (!cluster.IsEnabled)
         {
-            return new(new VolumeRecordFile(arbiterDirectory, spec.Uid), _ => Task.FromResult(false));
+            return new(new VolumeRecordFile(arbiterDirectory, named.Uid), _ => Task.FromResult(false));
         }
 
-        VolumeRecordObject volume = new(cluster.Client, spec.Namespace, spec.Name, spec.Uid) { RequestTimeout = cluster.RequestTimeout };
+        VolumeRecordObject volume = new(cluster.Client, named.Namespace, named.Name, named.Uid) { RequestTimeout = cluster.RequestTimeout };
         return new(new LeasedStore(volume, lease), volume.IsDeletedAsync);
     }
 

@@ -113,7 +113,9 @@ public static class AgentHost
         builder.Services.AddSingleton<AgentEnvironment>();
         builder.Services.AddSingleton<IReplicaEnvironment>(services => services.GetRequiredService<AgentEnvironment>());
         builder.Services.AddSingleton<ConsumerGates>();
+        builder.Services.AddSingleton<PeerClients>();
         builder.Services.AddSingleton<PrimaryLinks>();
+        builder.Services.AddSingleton<GuestEndpoints>();
         builder.Services.AddSingleton<FrontReports>();
         builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
         builder.Services.AddSingleton<ReplicaRegistry>();

@@ -41,6 +41,12 @@ public sealed partial class AgentOptions : IProgramOptions
             + "none: any client that reaches the port can read and write the disks")]
     public string GuestTls { get; init; } = "auto";
 
+    [Option(
+        "replicas|all",
+        "the nodes on which a guest can open a volume: those with one of its replicas, or all. "
+            + "all: any agent can read and write every volume that no pod uses. All agents need the same value")]
+    public string GuestNodes { get; init; } = "replicas";
+
     [Option("NUMBER", "group of the guests' sockets, for a QEMU that is not root. The agent must be a member of it or have CAP_CHOWN")]
     public string GuestSocketGroup { get; init; } = "";
 
@@ -81,6 +87,8 @@ public sealed partial class AgentOptions : IProgramOptions
     public string LogFormat { get; init; } = ProgramLog.Text;
 
     public bool GuestTlsRequired => GuestTls == "required" || (GuestTls == "auto" && Tls.IsEnabled);
+
+    public bool ServesAllVolumes => GuestNodes == "all";
 
     public static ProgramCommand<AgentOptions> Command() => new("colo-agent", "Holds the disks of replicated volumes on one node.");
 }

@@ -48,11 +48,9 @@ public sealed class NbdListeners(
     private NbdServer? replicationServer;
     private NbdServer? guestServer;
 
-    public GuestExports Guests { get; } = new(peers);
-
     public string GuestScheme => options.GuestTlsRequired ? "nbds" : "nbd";
 
-    public async Task StartAsync(CancellationToken token)
+    public async Task StartAsync(INbdExportProvider guests, CancellationToken token)
     {
         ListenAddress address = ListenAddress.Parse(options.ReplicationListen);
         replicationServer = new(
@@ -85,7 +83,7 @@ public sealed class NbdListeners(
                     Handshakes = handshakes,
                     Connections = connections,
                 },
-                Guests,
+                guests,
                 log);
             await guestServer.StartAsync(token);
             bound.Guest = AdvertisedAddress.Of("", (IPEndPoint)guestServer.Endpoints[0], options.AdvertiseIp);

@@ -11,6 +11,7 @@ public sealed class ReplicaRegistry(
     AgentOptions options,
     IReplicaEnvironment environment,
     NbdListeners listeners,
+    GuestEndpoints guests,
     BufferMemory memory,
     StatusBroadcaster broadcaster,
     BoundAddresses addresses,
@@ -39,7 +40,8 @@ public sealed class ReplicaRegistry(
     /// <summary>Does not wait for a pool that hangs or cannot be read. Its replicas are opened when it answers.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        await listeners.StartAsync(cancellationToken);
+        await listeners.StartAsync(guests.OverTcp, cancellationToken);
+        await guests.StartAsync(cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
         await WaitForDisksAsync(Task.WhenAll(listings.Values));
         string[] ready = [.. listings.Where(listing => listing.Value.IsCompletedSuccessfully).Select(listing => listing.Key)];
@@ -56,7 +58,7 @@ public sealed class ReplicaRegistry(
         TimeSpan drain = options.Limits.ShutdownTimeout;
 
         // Close the replicas before the listeners, so that acknowledged writes reach both copies while the connections still exist.
-        Task closed = Task.WhenAll(replicas.Select(r => r.CloseAsync("shutdown", drain)));
+        Task closed = Task.WhenAll([guests.StopAsync(drain), .. replicas.Select(r => r.CloseAsync("shutdown", drain))]);
         await Task.WhenAny(closed, Task.Delay(Timeout.Infinite, cancellationToken));
         await listeners.StopAsync(drain);
         log.ShutDown(options.NodeName);
@@ -132,6 +134,8 @@ public sealed class ReplicaRegistry(
                 poolsByUid.Remove(uid);
             }
         }
+
+        await guests.RemoveAsync(uid, request.VolumeDeleted);
     }
 
     public IReadOnlyList<VolumeStatus> Status(string uid) =>

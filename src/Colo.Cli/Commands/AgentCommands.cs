@@ -42,7 +42,7 @@ internal static class AgentCommands
             }
 
             layout.Create(state.Nodes, state.Pools);
-            process.Start(AgentBinary.Find(), state.Pools);
+            process.Start(AgentBinary.Find(), state);
             await process.WaitUntilAnsweringAsync(token);
             Console.WriteLine($"the agent of {process.Node} answers (pid {process.Pid})");
             return ExitCode.Ok;

@@ -215,13 +215,13 @@ internal static class UpCommand
             // An agent reads its pools only at startup. Restart one at a time, so that each volume keeps a running replica.
             Console.Error.WriteLine($"the agent of {process.Node} is restarted, because there is a new storage pool");
             await process.StopAsync(token);
-            process.Start(binary, state.Pools);
+            process.Start(binary, state);
             await process.WaitUntilAnsweringAsync(token);
         }
 
         foreach (AgentProcess process in processes.Where(p => p.Pid is null))
         {
-            process.Start(binary, state.Pools);
+            process.Start(binary, state);
         }
 
         foreach (AgentProcess process in processes)

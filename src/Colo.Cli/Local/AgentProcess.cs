@@ -25,7 +25,7 @@ public sealed class AgentProcess
 
     public int? Pid => process.Pid;
 
-    public void Start(string binary, IEnumerable<string> pools)
+    public void Start(string binary, LocalState state)
     {
         List<string> arguments =
         [
@@ -37,7 +37,13 @@ public sealed class AgentProcess
             "--replication-listen", "unix:" + layout.ReplicationSocket(agent.Node),
             "--metrics-listen", $"127.0.0.1:{agent.MetricsPort}",
         ];
-        foreach (string pool in pools)
+        foreach (string peer in state.Nodes.Where(node => node != agent.Node))
+        {
+            arguments.Add("--peer-address");
+            arguments.Add($"{peer}=unix:{layout.ReplicationSocket(peer)}");
+        }
+
+        foreach (string pool in state.Pools)
         {
             arguments.Add("--pool");
             arguments.Add($"{pool}={layout.Pool(agent.Node, pool)}");

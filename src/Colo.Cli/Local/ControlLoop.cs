@@ -138,7 +138,7 @@ public sealed class ControlLoop : IDisposable
             if (process.Pid is null)
             {
                 log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} has exited; restarting it");
-                process.Start(AgentBinary.Find(), state.Pools);
+                process.Start(AgentBinary.Find(), state);
             }
         }
         catch (IOException e)

@@ -100,6 +100,13 @@ public sealed record VolumeRecord
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long MinSizeBytes { get; init; }
 
+    /// <summary>
+    /// The last term that may have begun without some acknowledged writes, or 0. A guest that was served in an earlier term is
+    /// disconnected instead of following the primary.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long RollbackTerm { get; init; }
+
     /// <summary>The nodes that may use the volume through a front, oldest grant first. Only the control plane changes them.</summary>
     public IReadOnlyList<VolumeConsumer> Consumers { get; init => field = new ConsumerList(value); }
 
@@ -129,13 +136,17 @@ public sealed record VolumeRecord
             Primary = successor,
             Secondary = Primary,
             SecondaryState = former,
+            RollbackTerm = isForced || point == RecoveryPoint.LastCheckpoint ? Term + 1 : RollbackTerm,
             Content = isForced ? "" : Content,
             Consumers = isForced || point == RecoveryPoint.LastCheckpoint ? [] : Consumers,
         };
 
     /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
     internal VolumeRecord Validated() =>
-        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes);
+        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes)
+        {
+            RollbackTerm = RollbackTerm,
+        };
 
     private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)
     {

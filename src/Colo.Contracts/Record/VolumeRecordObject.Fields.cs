@@ -10,6 +10,7 @@ public sealed partial class VolumeRecordObject
     private const string Secondary = "currentSecondary";
     private const string SecondaryState = "secondaryState";
     private const string Revision = "recordRevision";
+    private const string RollbackTerm = "recordRollbackTerm";
     private const string RecordId = "recordId";
     private const string Initialized = "initialized";
     private const string Content = "recordContent";
@@ -18,7 +19,10 @@ public sealed partial class VolumeRecordObject
 
     /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
     public static IReadOnlySet<string> FieldNames { get; } =
-        new HashSet<string> { Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes };
+        new HashSet<string>
+        {
+            Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes, RollbackTerm,
+        };
 
     /// <summary>
     /// Returns the record in a cached status, or null if it is absent or invalid. It may be outdated, so it can show that nothing needs to
@@ -36,7 +40,10 @@ public sealed partial class VolumeRecordObject
             return new(
                 uid, status.Term, status.CurrentPrimary, status.CurrentSecondary, status.SecondaryState, revision,
                 status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision), status.Consumers,
-                status.MinSizeBytes ?? 0);
+                status.MinSizeBytes ?? 0)
+            {
+                RollbackTerm = status.RecordRollbackTerm ?? 0,
+            };
         }
         catch (ArgumentException)
         {
@@ -67,7 +74,10 @@ public sealed partial class VolumeRecordObject
                 Member(status, Initialized)?.GetBoolean() ?? false,
                 ContentOf(Member(status, Content)?.GetString(), revision.GetInt64()),
                 Member(status, Consumers)?.EnumerateArray().Select(ParseConsumer).ToList(),
-                Member(status, MinSizeBytes)?.GetInt64() ?? 0);
+                Member(status, MinSizeBytes)?.GetInt64() ?? 0)
+            {
+                RollbackTerm = Member(status, RollbackTerm)?.GetInt64() ?? 0,
+            };
         }
         catch (ArgumentException) when (DamagedCountsAsLost)
         {
@@ -91,6 +101,7 @@ public sealed partial class VolumeRecordObject
             [Primary] = record.Primary,
             [Secondary] = record.Secondary,
             [SecondaryState] = record.SecondaryState.ToString(),
+            [RollbackTerm] = record.RollbackTerm == 0 ? null : record.RollbackTerm,
             [Revision] = record.Revision,
             [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
             [MinSizeBytes] = record.MinSizeBytes == 0 ? null : record.MinSizeBytes,

@@ -22,6 +22,9 @@ public sealed record ReconcilerOptions
 
     public bool GuestTcp { get; init; }
 
+    /// <summary>An address that leads to any agent, as nbds://HOST:PORT. Null: the status names the primary's own address.</summary>
+    public string? GuestAddress { get; init; }
+
     /// <summary>Limits a call to a slow agent. Missing heartbeats reveal a hung agent much earlier.</summary>
     public TimeSpan CallTimeout { get; init; } = TimeSpan.FromSeconds(120);
 

@@ -55,6 +55,12 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         ReplicatedVolumeStatus status = VolumeStatusBuilder.Build(plan, input, seen, request.GuestSocket) with { Message = Message(plan) };
+        if (options.GuestAddress is { } address)
+        {
+            string uri = $"{address}/{request.Volume.Metadata.Namespace}/{request.Volume.Metadata.Name}/{input.Uid}";
+            status = status with { Endpoint = (status.Endpoint ?? new()) with { Tcp = uri } };
+        }
+
         return new(plan, input, seen, status, RequestResults.Evaluate(request.Volume.Metadata.Name, plan, input));
     }
 

@@ -225,6 +225,9 @@ internal static class RecordRecovery
             Revision = newest + 1,
             Consumers = recovered.Consumers,
             MinSizeBytes = MinSizeBytes(input, rebuilt),
+
+            // A term that began in a lost record may have discarded writes.
+            RollbackTerm = !isForced && input.KnownRecord is { } known && known.Term == term ? known.RollbackTerm : term,
         };
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)

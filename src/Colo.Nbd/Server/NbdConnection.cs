@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging;
 namespace Colo.Nbd.Server;
 
 /// <summary>Runs the handshake and the transmission loop of one client on a dedicated thread. An error ends only this connection.</summary>
-internal sealed class NbdConnection
+internal sealed class NbdConnection : INbdClientConnection
 {
     /// <summary>Time that a client gets to read its last replies.</summary>
     private static readonly TimeSpan LingerLimit = TimeSpan.FromSeconds(10);
@@ -26,6 +26,7 @@ internal sealed class NbdConnection
     private readonly TaskCompletionSource finished = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource aborting = new(); // never disposed: Abort may come at any time, and it holds no timer
     private TransmissionSession? session;
+    private IClientDevice? opened;
     private volatile ReplyQueue? replies;
     private volatile bool handshakeTimedOut;
     private volatile bool draining;
@@ -142,6 +143,26 @@ internal sealed class NbdConnection
         }
     }
 
+    public Task<bool> ProveAliveAsync()
+    {
+        if (!DetectsDisconnectLate)
+        {
+            return Task.FromResult(!IsAborted && !EndIfClientIsGone());
+        }
+
+        TaskCompletionSource<bool> isAlive = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        try
+        {
+            options.Threads.Start($"nbd-{Id}-probe", () => isAlive.SetResult(TryProbeOnce()));
+            return isAlive.Task;
+        }
+        catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
+        {
+            log.ConnectionFault(Id, Peer, e);
+            return Task.FromResult(false);
+        }
+    }
+
     /// <summary>Stops reading requests, replies to the pending ones, and closes.</summary>
     public void BeginDrain()
     {
@@ -185,6 +206,7 @@ internal sealed class NbdConnection
     private void End()
     {
         transport.Dispose();
+        opened?.End();
         Export?.Remove(this);
         options.Connections.Leave(this);
         ended(this);
@@ -244,6 +266,12 @@ internal sealed class NbdConnection
         Info = new NbdConnectionInfo(Id, peer, time.GetUtcNow());
         Export = export;
         EnterResult result = export.TryAdd(this, maxCount);
+        if (result == EnterResult.Entered && !TryOpenDevice(export))
+        {
+            export.Remove(this);
+            result = EnterResult.Closed;
+        }
+
         if (result != EnterResult.Entered)
         {
             Export = null;
@@ -251,6 +279,20 @@ internal sealed class NbdConnection
         }
 
         return result;
+    }
+
+    private bool TryOpenDevice(NbdExport export)
+    {
+        try
+        {
+            opened = export.Open is { } open ? options.Threads.Await(open(this, aborting.Token)) : null;
+            return true;
+        }
+        catch (IOException e)
+        {
+            log.HandshakeFailed(Id, Peer, e.Message);
+            return false;
+        }
     }
 
     private void TimeOutHandshake()
@@ -263,7 +305,8 @@ internal sealed class NbdConnection
     {
         NbdExport export = negotiated.Export;
         NbdSessionCounters counters = export.Metrics.Attach();
-        IClientDevice? client = (export.Device as IMultiClientDevice)?.OpenClient();
+        IClientDevice? client = opened ?? (export.Device as IMultiClientDevice)?.OpenClient();
+        opened = null;
         negotiated = client is null ? negotiated : negotiated with { Device = client };
         using ReplyQueue replies = new(negotiated.Stream, negotiated.Format, export.Memory, Abort);
         this.replies = replies;
@@ -347,6 +390,20 @@ internal sealed class NbdConnection
         {
             clientDisconnected = true;
             Abort();
+        }
+    }
+
+    /// <summary>Unlike <see cref="ProbeClient"/>, this never waits for a reply, because the caller holds the requests.</summary>
+    private bool TryProbeOnce()
+    {
+        try
+        {
+            return replies is { } queue && queue.TrySendProbe(isOwner: false)
+                && ((IAbortable)transport).WaitUntilAcknowledged(() => IsAborted) == true;
+        }
+        catch (ObjectDisposedException)
+        {
+            return false;
         }
     }
 

@@ -53,6 +53,12 @@ public sealed class NbdExport
     /// <summary>Called on the connection's thread, before the last reply of the handshake. Must not throw.</summary>
     public Action<NbdConnectionInfo>? Connected { get; init; }
 
+    /// <summary>
+    /// If set, each connection gets its own device, and <see cref="Device"/> only describes the disk. Called after <see cref="Connected"/>,
+    /// before the last reply of the handshake. An <see cref="IOException"/> rejects the client with ERR_SHUTDOWN.
+    /// </summary>
+    public Func<INbdClientConnection, CancellationToken, Task<IClientDevice>>? Open { get; init; }
+
     /// <summary>Called when a connection has ended and its last request has been answered. Must not throw.</summary>
     public Action<NbdConnectionInfo>? Disconnected { get; init; }
 

@@ -11,4 +11,7 @@ internal class ConnectionThreads
     public virtual void Wait(object gate) => Monitor.Wait(gate);
 
     public virtual void PulseAll(object gate) => Monitor.PulseAll(gate);
+
+    /// <summary>Blocks the calling connection thread.</summary>
+    public virtual T Await<T>(Task<T> task) => task.GetAwaiter().GetResult();
 }

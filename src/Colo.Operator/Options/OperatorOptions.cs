@@ -46,6 +46,9 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("true|false", "also serve disks over TCP; all agents then need --guest-listen")]
     public bool GuestTcp { get; init; }
 
+    [Option("URI", "address of a Service in front of all agents, as nbds://HOST:PORT, for status.endpoint.tcp. Needs --guest-nodes all")]
+    public string GuestAddress { get; init; } = "";
+
     [Option("true|false", "act as the controller of the CSI driver, and provision volumes for the claims of all namespaces")]
     public bool Csi { get; init; }
 
@@ -99,6 +102,13 @@ public sealed class OperatorOptions : IProgramOptions
         if (CsiSocket.Length > 0 && !(Csi && Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(CsiSocket)))))
         {
             yield return $"--csi-socket: needs --csi and a path in an existing directory, not '{CsiSocket}'";
+        }
+
+        if (GuestAddress.Length > 0
+            && !(GuestTcp && Uri.TryCreate(GuestAddress, UriKind.Absolute, out Uri? guests)
+                && guests is { Scheme: "nbd" or "nbds", Port: > 0 } && GuestAddress.Count(c => c == '/') == 2))
+        {
+            yield return $"--guest-address: needs --guest-tcp, and nbd://HOST:PORT or nbds://HOST:PORT, not '{GuestAddress}'";
         }
 
         if (FreePodsOfLostNodes && !Csi)

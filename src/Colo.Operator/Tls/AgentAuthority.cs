@@ -21,6 +21,9 @@ internal sealed class AgentAuthority(string certificateFile, string keyFile, Tim
         CertificateRequest request = new(new X500DistinguishedName($"CN={CertificateNames.Agent}"), key, HashAlgorithmName.SHA256);
         SubjectAlternativeNameBuilder names = new();
         names.AddDnsName(AgentCertificates.NameOf(node));
+
+        // A guest over TCP verifies this name on every node. Agents ignore it, because the certificate also names a node.
+        names.AddDnsName(CertificateNames.Agent);
         request.CertificateExtensions.Add(names.Build());
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, critical: true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, critical: true));

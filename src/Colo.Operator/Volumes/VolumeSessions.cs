@@ -17,6 +17,7 @@ internal sealed class VolumeSessions(
     {
         Arbiter = ArbiterLocation.Kubernetes,
         GuestTcp = options.GuestTcp,
+        GuestAddress = options.GuestAddress.Length > 0 ? options.GuestAddress : null,
         DeadNodeGrace = options.DeletionGrace,
     };
 

@@ -80,7 +80,7 @@ internal sealed class Guests(WriteJournal journal)
     }
 
     private void StartWriter(Testbed testbed, string node) => writers[node] = GuestWriter.Start(
-        () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node))),
+        () => Task.FromResult<NbdEndpoint?>(NbdEndpoint.Unix(testbed.GuestSocket(node), testbed.Uid + "/local")),
         Load with { Seed = seed += 10, OnAcknowledged = sent => CountAcknowledgement(node, sent) },
         journal);
 

@@ -132,6 +132,9 @@ public sealed class AgentPair : IAsyncDisposable
 /// <summary>Guest I/O through third-party clients.</summary>
 public static class Guest
 {
+    /// <summary>What qemu-io prints for a write to a former primary. That depends on when the primary is fenced.</summary>
+    public const string NotServed = "failed|is not the primary|no longer serves|is closed";
+
     public static Task<ToolResult> IoAsync(string uri, params string[] commands) =>
         Tool.RunAsync("qemu-io", ["-f", "raw", .. commands.SelectMany(c => new[] { "-c", c }), uri]);
 

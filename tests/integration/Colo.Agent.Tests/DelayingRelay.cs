@@ -25,6 +25,9 @@ internal sealed class DelayingRelay : IAsyncDisposable
 
     public string Address => listener.LocalEndpoint.ToString()!;
 
+    /// <summary>Data has arrived that is still held back.</summary>
+    public bool HoldsData => connections.Any(c => c is { HasHeldData: true, Held.Task.IsCompleted: false });
+
     /// <summary>
     /// The present connections deliver nothing more to the server until <see cref="DeliverLateAsync"/>. New ones are not affected.
     /// </summary>
@@ -85,6 +88,7 @@ internal sealed class DelayingRelay : IAsyncDisposable
         {
             while (await client.GetStream().ReadAsync(buffer, stop.Token) is > 0 and var length)
             {
+                connection.HasHeldData = connection.Held is not null;
                 await (connection.Held?.Task.WaitAsync(stop.Token) ?? Task.CompletedTask);
                 await onward.GetStream().WriteAsync(buffer.AsMemory(0, length), stop.Token);
             }
@@ -139,6 +143,8 @@ internal sealed class DelayingRelay : IAsyncDisposable
     private sealed class Connection
     {
         public TaskCompletionSource? Held { get; set; }
+
+        public bool HasHeldData { get; set; }
 
         public TaskCompletionSource AnsweredLate { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

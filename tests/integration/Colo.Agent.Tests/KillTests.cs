@@ -122,7 +122,7 @@ public class KillTests
         await pair.A.StartAsync();
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a is fenced");
         ToolResult write = await Guest.IoAsync(pair.A.GuestUri(uid), "write -P 9 0 4k");
-        (write.Output + write.Error).ShouldContain("failed");
+        (write.Output + write.Error).ShouldMatch(Guest.NotServed);
     }
 
     [Fact]
@@ -140,7 +140,7 @@ public class KillTests
         pair.RecordTakeover(uid);
         await writer.WaitForFailureAsync();
         ToolResult write = await Guest.IoAsync(pair.A.GuestUri(uid), "write -P 9 0 4k");
-        (write.Output + write.Error).ShouldContain("failed");
+        (write.Output + write.Error).ShouldMatch(Guest.NotServed);
         await pair.A.LoggedAsync("the record names");
     }
 

@@ -89,7 +89,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         string uid = await Pair.CreateAsync("fenced");
         await FailOverAsync(uid, RecoveryPoint.LatestWrite);
         ToolResult write = await Guest.IoAsync(A.GuestUri(uid), "write -P 9 0 4k");
-        (write.Output + write.Error).ShouldContain("write failed");
+        (write.Output + write.Error).ShouldMatch(Guest.NotServed);
         await Eventually.TrueAsync(async () => (await A.StatusAsync(uid)).State == ReplicaState.Fenced, "a is fenced");
         await Guest.ExpectAsync(B.GuestUri(uid), 0, "0", "4k");
     }

@@ -143,18 +143,21 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task A_switchover_changes_the_roles_and_loses_nothing_and_the_address_stays()
+    public async Task A_switchover_changes_the_roles_and_loses_nothing_and_the_guest_stays_connected()
     {
         await using LocalInstallation local = new();
         await local.UpAsync();
         string address = await local.GuestUriAsync();
-        await local.WriteAsync(0x21, "0", "4M");
+        await local.WriteAsync(0x21, "8M", "4M");
+        await using GuestWriter guest = GuestWriter.Start(address, new() { Reconnect = false, ThinkTime = TimeSpan.FromMilliseconds(2) });
+        await guest.WaitForWritesAsync(10);
 
         (await local.LocalAsync("switchover")).EnsureSuccess();
 
+        await guest.VerifyAsync();
         (await local.StatusAsync("currentPrimary")).ShouldBe("node-b");
         (await local.GuestUriAsync()).ShouldBe(address);
-        await local.ShouldReadAsync(0x21, "0", "4M");
+        await local.ShouldReadAsync(0x21, "8M", "4M");
         await local.WaitAsync("--for", "Protected", "--primary", "node-b");
     }
 

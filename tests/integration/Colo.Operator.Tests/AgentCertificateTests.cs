@@ -41,7 +41,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         {
             using X509Certificate2 given = CertificateOf(letter);
             given.Extensions.OfType<X509SubjectAlternativeNameExtension>().Single().EnumerateDnsNames()
-                .ShouldBe([$"{Cluster.Node(letter)}.colo-agent"]);
+                .ShouldBe([$"{Cluster.Node(letter)}.colo-agent", "colo-agent"]);
             File.GetUnixFileMode(Path.Combine(TlsOf(letter), "tls.key")).ShouldBe(UnixFileMode.UserRead | UnixFileMode.UserWrite);
         }
 

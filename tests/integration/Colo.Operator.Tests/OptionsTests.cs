@@ -50,6 +50,14 @@ public sealed class OptionsTests
         Should.Throw<OptionsException>(() => Read("--namespace=colo", "--csi", "--watch-namespaces=vms")).Message
             .ShouldContain("--watch-namespaces must include it");
 
+    [Theory]
+    [InlineData("http://guests:9542")]
+    [InlineData("nbds://guests")]
+    [InlineData("nbds://guests:9542/disk")]
+    public void The_address_of_guests_is_a_host_and_a_port(string address) =>
+        Should.Throw<OptionsException>(() => Read("--namespace=colo", "--guest-tcp", $"--guest-address={address}")).Message
+            .ShouldContain("nbds://HOST:PORT");
+
     [Fact]
     public void Namespaces_are_a_list_and_guest_tcp_alone_says_true()
     {

@@ -13,7 +13,7 @@ namespace Colo.Agent.Volumes;
 /// The gate reads the record only if the newest one that it knows would refuse the caller. That is safe, because a successor is admitted
 /// only by a record that no longer names its predecessor. A new gate knows no record from before its primary was opened.
 /// </remarks>
-internal sealed class ConsumerGate : INbdExportProvider
+internal sealed partial class ConsumerGate
 {
     /// <summary>Limits the load that refused callers put on the API server.</summary>
     private static readonly TimeSpan ShortestReadInterval = TimeSpan.FromMilliseconds(100);
@@ -22,10 +22,10 @@ internal sealed class ConsumerGate : INbdExportProvider
     private static readonly TimeSpan FirstRecordTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ServedPrimary primary;
+    private readonly IMultiClientDevice disk;
     private readonly string node;
     private readonly IClientDevice ownClient;
     private readonly TimeProvider time;
-    private readonly NbdExportTable guestTable;
     private readonly Task firstRecord;
     private readonly SemaphoreSlim reading = new(1);
     private readonly Lock guard = new();
@@ -39,20 +39,12 @@ internal sealed class ConsumerGate : INbdExportProvider
     private long readAt;
     private bool isClosed;
 
-    public ConsumerGate(ServedPrimary primary, string node, TimeProvider time)
+    /// <param name="disk">The primary's replica. The simulator wraps it in its checks.</param>
+    public ConsumerGate(ServedPrimary primary, IMultiClientDevice disk, string node, TimeProvider time)
     {
-        (this.primary, this.node, this.time) = (primary, node, time);
-        ownClient = primary.Replica.OpenClient();
+        (this.primary, this.disk, this.node, this.time) = (primary, disk, node, time);
+        ownClient = disk.OpenClient();
         firstRecord = Task.WhenAny(primary.Replica.Confirmed, Task.Delay(FirstRecordTimeout, time));
-        Guests = new(Uid, primary.Replica)
-        {
-            Description = $"{primary.Spec.Namespace}/{primary.Spec.Name}",
-            DisconnectsOnShutdown = true,
-
-            // A consumer may have been admitted since this guest's lookup.
-            Connected = _ => DisconnectGuestsIfConsumed(),
-        };
-        guestTable = new(Guests);
     }
 
     /// <summary>A consumer has an export if it is on another node, and a link if it is on this one.</summary>
@@ -60,8 +52,8 @@ internal sealed class ConsumerGate : INbdExportProvider
 
     public string Uid => primary.Spec.Uid;
 
-    /// <summary>The export for plain NBD guests. Its metrics also count the requests of fronts.</summary>
-    public NbdExport Guests { get; }
+    /// <summary>Counts the requests of guests and consumers.</summary>
+    public NbdExportMetrics Metrics { get; } = new();
 
     public int Connections
     {
@@ -69,7 +61,7 @@ internal sealed class ConsumerGate : INbdExportProvider
         {
             lock (guard)
             {
-                return admissions.Sum(a => a.Export?.Connections.Count ?? (a.Link!.HasEnded ? 0 : 1));
+                return guests.Count + admissions.Sum(a => a.Export?.Connections.Count ?? (a.Link!.HasEnded ? 0 : 1));
             }
         }
     }
@@ -87,7 +79,7 @@ internal sealed class ConsumerGate : INbdExportProvider
         {
             RequireNamedLocked(target);
             EvictLocked(a => a.Node == target.Consumer);
-            link = new(primary.Replica.OpenClient(), cache, Guests.Metrics);
+            link = new(disk.OpenClient(), cache, Metrics);
             AdmitLocked(new(target.Consumer, target.Token, Export: null, link));
             replaced = evicted;
         }
@@ -118,12 +110,12 @@ internal sealed class ConsumerGate : INbdExportProvider
             export = admissions.Find(a => a.Node == target.Consumer)?.Export;
             if (export is null)
             {
-                export = new(ConsumerGates.ExportNameOf(target), primary.Replica)
+                export = new(ConsumerGates.ExportNameOf(target), disk)
                 {
                     Description = cache.Description,
                     DisconnectsOnShutdown = true,
                     Access = new(),
-                    Metrics = Guests.Metrics,
+                    Metrics = Metrics,
                 };
                 AdmitLocked(new(target.Consumer, target.Token, export, Link: null));
             }
@@ -147,10 +139,9 @@ internal sealed class ConsumerGate : INbdExportProvider
         Task replaced;
         lock (guard)
         {
-            if (Known is { Consumers: [_, ..] consumers })
+            if (RefusalByConsumers(Known) is { } refusal)
             {
-                return $"the volume is in use as a block device on {string.Join(" and ", consumers.Select(c => c.Node))}. "
-                    + "Stop the pods that use it first";
+                return refusal;
             }
 
             EvictLocked(_ => true);
@@ -160,15 +151,6 @@ internal sealed class ConsumerGate : INbdExportProvider
         await replaced.WaitAsync(token);
         return null;
     }
-
-    public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
-        guestTable.ListAsync(peer, cancellationToken);
-
-    /// <summary>Answers the guests on the unix socket.</summary>
-    public async ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-        await RefusalOfGuestAsync(cancellationToken) is { } refusal
-            ? NbdExportAnswer.RefusedByPolicy(refusal)
-            : await guestTable.FindAsync(name, peer, cancellationToken);
 
     /// <summary>Cuts the connections of all fronts. They may connect again.</summary>
     public void Disconnect()
@@ -284,7 +266,7 @@ internal sealed class ConsumerGate : INbdExportProvider
     private void AdmitLocked(Admission admission)
     {
         admissions.Add(admission);
-        evicted = Task.WhenAll(evicted, Task.Run(Guests.DisconnectAllAsync));
+        EvictGuestsLocked(_ => true);
     }
 
     /// <summary>Closes on another thread, because closing completes requests and so runs the code of their callers.</summary>
@@ -301,13 +283,5 @@ internal sealed class ConsumerGate : INbdExportProvider
     {
         admission.Link?.End("the primary closed the connection");
         return admission.Link?.Drained ?? admission.Export!.CloseAsync();
-    }
-
-    private void DisconnectGuestsIfConsumed()
-    {
-        if (Known is { Consumers.Count: > 0 })
-        {
-            _ = Guests.DisconnectAllAsync();
-        }
     }
 }

@@ -23,6 +23,8 @@ public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
     /// <exception cref="IOException">This node has no open primary of the volume.</exception>
     internal ConsumerGate Of(string uid) => gates.GetValueOrDefault(uid) ?? throw new IOException("it does not serve the volume yet");
 
+    internal long? ServedTermOf(string uid) => gates.GetValueOrDefault(uid)?.ServedTerm;
+
     /// <summary>Returns a provider for the fronts' exports and those of <paramref name="others"/>. It lists only the latter.</summary>
     internal INbdExportProvider Beside(INbdExportProvider others) => new Exports(this, others);
 
@@ -33,13 +35,20 @@ public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
             ? new(uid, options.NodeName, term, node, token)
             : null;
 
-    private async ValueTask<NbdExportAnswer> FindAsync(FrontTarget target, NbdPeer peer, CancellationToken token)
+    /// <summary>Null if the name is neither that of a consumer's export nor that of a guest's.</summary>
+    private ValueTask<NbdExportAnswer>? Find(string name, NbdPeer peer, CancellationToken token) =>
+        Parse(name) is { } front ? FindAsync(peer, front.Consumer, () => Of(front.Uid).OpenRemoteAsync(front, token))
+        : GuestTarget.Parse(name, options.NodeName) is { } guest
+            ? FindAsync(peer, guest.Node, () => Of(guest.Volume.Uid).OpenRemoteAsync(guest, token))
+        : null;
+
+    private async ValueTask<NbdExportAnswer> FindAsync(NbdPeer peer, string node, Func<Task<NbdExport>> open)
     {
         try
         {
-            return peers.RefusalOfAgent(peer, target.Consumer) is { } refusal
+            return peers.RefusalOfAgent(peer, node) is { } refusal
                 ? NbdExportAnswer.RefusedByPolicy(refusal)
-                : NbdExportAnswer.Serve(await Of(target.Uid).OpenRemoteAsync(target, token));
+                : NbdExportAnswer.Serve(await open());
         }
         catch (IOException e)
         {
@@ -53,8 +62,6 @@ public sealed class ConsumerGates(AgentOptions options, PeerNames peers)
             others.ListAsync(peer, cancellationToken);
 
         public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            gates.Parse(name) is { } target
-                ? gates.FindAsync(target, peer, cancellationToken)
-                : others.FindAsync(name, peer, cancellationToken);
+            gates.Find(name, peer, cancellationToken) ?? others.FindAsync(name, peer, cancellationToken);
     }
 }

@@ -14,9 +14,10 @@ internal readonly record struct FrontRequest(NbdOperation Operation, BlockRange 
 
     public int MaxExtents { get; init; }
 
+    public bool IsChange => Operation is NbdOperation.Write or NbdOperation.WriteZeroes or NbdOperation.Trim;
+
     /// <summary>True for a change that only a later flush makes durable.</summary>
-    public bool NeedsFlush =>
-        Operation is NbdOperation.Write or NbdOperation.WriteZeroes or NbdOperation.Trim && (Flags & RequestFlags.ForceUnitAccess) == 0;
+    public bool NeedsFlush => IsChange && (Flags & RequestFlags.ForceUnitAccess) == 0;
 
     public ValueTask<BlockStatus> SendTo(IBlockDevice device) => Operation switch
     {

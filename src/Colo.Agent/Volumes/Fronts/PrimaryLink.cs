@@ -34,6 +34,8 @@ internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsy
 
     public long LengthBytes => lengthBytes;
 
+    public virtual DeviceCapabilities Capabilities => new();
+
     /// <summary>Completes with the reason.</summary>
     public Task<string> Ended => ended.Task;
 
@@ -42,6 +44,13 @@ internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsy
 
     /// <summary>The buffer is free when the request completes. If the link has ended, the primary may still execute it.</summary>
     public abstract ValueTask<BlockStatus> SendAsync(in FrontRequest request);
+
+    /// <summary>Takes the result of a guest's request. False if it is not the primary's answer, so that the request is repeated.</summary>
+    public virtual bool Finish(in FrontRequest request, BlockStatus status, long startTimestamp) =>
+        status == BlockStatus.Ok || (status != BlockStatus.Shutdown && !HasEnded);
+
+    /// <summary>For a guest: the primary cuts the links of other groups, and waits for their requests. False if it did not.</summary>
+    public virtual Task<bool> FenceAsync(long group) => Task.FromResult(false);
 
     /// <summary>Fails the pending requests without waiting for the primary.</summary>
     public void End(string reason)

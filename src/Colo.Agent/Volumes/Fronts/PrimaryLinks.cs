@@ -9,7 +9,8 @@ using k8s.Models;
 namespace Colo.Agent.Volumes;
 
 /// <summary>Connects fronts to primaries: in this process, or through the replication listener of the primary's agent.</summary>
-public sealed class PrimaryLinks(AgentOptions options, ConsumerGates gates, AgentEnvironment environment, ClusterAccess cluster)
+public sealed class PrimaryLinks(
+    AgentOptions options, ConsumerGates gates, PeerClients clients, ClusterAccess cluster, ILogger<PrimaryLinks> log)
 {
     /// <summary>As many requests as the server executes for one connection.</summary>
     private const int MaxInFlight = 256;
@@ -17,19 +18,37 @@ public sealed class PrimaryLinks(AgentOptions options, ConsumerGates gates, Agen
     /// <summary>The last address of each node, for use while the API server is unavailable.</summary>
     private readonly ConcurrentDictionary<string, string> addresses = new(StringComparer.Ordinal);
 
-    /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>
-    internal async Task<PrimaryLink> OpenAsync(FrontTarget target, CancellationToken token)
-    {
-        if (target.Primary == options.NodeName)
-        {
-            return await gates.Of(target.Uid).OpenLocalAsync(target, token);
-        }
+    /// <summary>False if this agent has no way to learn the address of another one.</summary>
+    public bool CanReachPeers => cluster.IsEnabled || options.PeerAddresses.Count > 0;
 
-        PeerSpec peer = new(target.Primary, await AddressOfAsync(target.Primary, token), "", "");
-        NbdClientDevice device = await ConnectAsync(peer, ConsumerGates.ExportNameOf(target), token);
+    internal GuestNode GuestNode =>
+        new(options.NodeName, gates.ServedTermOf, OpenAsync, TimeProvider.System, log) { ServesAllVolumes = options.ServesAllVolumes };
+
+    /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>
+    internal async Task<PrimaryLink> OpenAsync(FrontTarget target, CancellationToken token) => target.Primary == options.NodeName
+        ? await gates.Of(target.Uid).OpenLocalAsync(target, token)
+        : await OpenRemoteAsync(target.Primary, ConsumerGates.ExportNameOf(target), fences: false, token);
+
+    private async Task<PrimaryLink> OpenAsync(GuestTarget target, CancellationToken token)
+    {
         try
         {
-            return new RemoteLink(device, PrimaryCache.Parse(target.Primary, device.Export.Description));
+            return target.Primary.Node == options.NodeName
+                ? await gates.Of(target.Volume.Uid).OpenLocalAsync(target, token)
+                : await OpenRemoteAsync(target.Primary.Node, target.ExportName, fences: true, token);
+        }
+        catch (IOException e)
+        {
+            throw new IOException($"the primary on {target.Primary.Node}: {e.Message}", e);
+        }
+    }
+
+    private async Task<PrimaryLink> OpenRemoteAsync(string primary, string export, bool fences, CancellationToken token)
+    {
+        NbdClientDevice device = await ConnectAsync(new(primary, await AddressOfAsync(primary, token), "", ""), export, fences, token);
+        try
+        {
+            return new RemoteLink(device, PrimaryCache.Parse(primary, device.Export.Description));
         }
         catch
         {
@@ -39,20 +58,20 @@ public sealed class PrimaryLinks(AgentOptions options, ConsumerGates gates, Agen
     }
 
     /// <summary>Requests have no timeout, because a primary may rightly hold them. The record says when to leave it.</summary>
-    private async Task<NbdClientDevice> ConnectAsync(PeerSpec peer, string export, CancellationToken token)
+    private async Task<NbdClientDevice> ConnectAsync(PeerSpec peer, string export, bool fences, CancellationToken token)
     {
         try
         {
-            NbdClientOptions client = environment.ClientOptions(peer, export);
+            NbdClientOptions client = clients.OptionsFor(peer, export);
             return await NbdClient.ConnectAsync(
-                client with { RequestTimeout = null, RequestCheckpoint = false, MaxInFlight = MaxInFlight }, token);
+                client with { RequestTimeout = null, RequestCheckpoint = fences, MaxInFlight = MaxInFlight }, token);
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
             // The other agent chooses the address, so it may also be malformed.
             if (e is NbdClientException { Kind: NbdClientErrorKind.Tls })
             {
-                environment.TlsFailed(peer, e.Message);
+                clients.TlsFailed(peer, e.Message);
             }
 
             throw new IOException(e.Message, e);

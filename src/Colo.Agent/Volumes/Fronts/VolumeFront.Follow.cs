@@ -9,10 +9,10 @@ namespace Colo.Agent.Volumes;
 internal sealed partial class VolumeFront
 {
     /// <summary>The first pause before a retry. A switchover takes only a few of these.</summary>
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
+    internal static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
 
     /// <summary>The longest pause before a retry. A request that is pending for one to two of these intervals counts as stalled.</summary>
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
+    internal static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     private Task watching = Task.CompletedTask;
     private volatile VolumeRecord? record;
@@ -44,7 +44,7 @@ internal sealed partial class VolumeFront
                 {
                     pause = FirstPause;
                     await Task.WhenAny(current.Ended, Task.Delay(PollInterval, node.Time, token));
-                    isStalled = !current.HasEnded && HasOldRequest();
+                    isStalled = !current.HasEnded && ages.HasOldRequest();
                     if (!current.HasEnded && !isStalled)
                     {
                         continue;
@@ -319,6 +319,6 @@ internal sealed partial class VolumeFront
     private static void Signal(ref TaskCompletionSource signal) =>
         Interlocked.Exchange(ref signal, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
 
-    private static TimeSpan Longer(TimeSpan pause) =>
+    internal static TimeSpan Longer(TimeSpan pause) =>
         TimeSpan.FromTicks(Math.Clamp(pause.Ticks * 3 / 2, FirstPause.Ticks, PollInterval.Ticks));
 }

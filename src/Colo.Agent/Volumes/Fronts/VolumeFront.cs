@@ -30,9 +30,7 @@ internal sealed partial class VolumeFront : IVolumeFront
     private readonly TaskCompletionSource<long> granted = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
 
-    /// <summary>Pending requests, counted by the poll interval in which they began: the current one, or an earlier one.</summary>
-    private readonly int[] pendingByAge = new int[2];
-    private volatile int currentAge;
+    private readonly RequestAges ages = new();
     private volatile PrimaryLink? link;
 
     /// <summary>Completes when there is a new link, or the front has ended.</summary>
@@ -121,9 +119,8 @@ internal sealed partial class VolumeFront : IVolumeFront
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<BlockStatus> ExecuteAsync(FrontRequest request)
     {
-        int age = currentAge;
+        int age = ages.Begin();
         int formerExtents = request.Extents?.Count ?? 0;
-        Interlocked.Increment(ref pendingByAge[age]);
         try
         {
             while ((link is { HasEnded: false } ready ? ready : await WaitForLinkAsync()) is { } current)
@@ -155,7 +152,7 @@ internal sealed partial class VolumeFront : IVolumeFront
         }
         finally
         {
-            Interlocked.Decrement(ref pendingByAge[age]);
+            ages.End(age);
         }
     }
 
@@ -222,18 +219,5 @@ internal sealed partial class VolumeFront : IVolumeFront
         while (!failing.HasEnded && !timeout.IsCompleted && record is { SecondaryState: SecondaryState.InSync });
 
         return failing.HasEnded;
-    }
-
-    /// <summary>True if a request has been pending since before the previous call.</summary>
-    private bool HasOldRequest()
-    {
-        int older = 1 - currentAge;
-        if (Volatile.Read(ref pendingByAge[older]) > 0)
-        {
-            return true;
-        }
-
-        currentAge = older;
-        return false;
     }
 }

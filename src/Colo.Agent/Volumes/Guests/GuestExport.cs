@@ -4,6 +4,7 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
+/// <summary>One disk with a server of its own, such as that of a secondary VM.</summary>
 public sealed class GuestExport : IGuestExport
 {
     private static readonly (string Name, NbdOperation Operation)[] Operations =
@@ -19,51 +20,46 @@ public sealed class GuestExport : IGuestExport
     private readonly TimeProvider time;
     private readonly Action? withdraw;
 
-    /// <summary>Takes ownership of the server. The withdraw callback removes the export from the TCP listener.</summary>
+    /// <summary>Takes ownership of the server. The withdraw callback is called when it is closed.</summary>
     public GuestExport(NbdExport export, NbdServer server, TimeProvider time, Action? withdraw = null) =>
         (Export, this.server, this.time, this.withdraw) = (export, server, time, withdraw);
 
     public NbdExport Export { get; }
 
-    /// <summary>The fronts that use the same disk. Null for the disk of a secondary VM.</summary>
-    internal ConsumerGate? Consumers { get; init; }
+    public int Connections => Export.Connections.Count;
 
-    public int Connections => Export.Connections.Count + (Consumers?.Connections ?? 0);
-
-    public void Disconnect()
-    {
-        Consumers?.Disconnect();
-        _ = Export.DisconnectAllAsync();
-    }
+    public void Disconnect() => _ = Export.DisconnectAllAsync();
 
     public async Task<bool> CloseAsync(TimeSpan drain)
     {
         long start = time.GetTimestamp();
         withdraw?.Invoke();
-        Task fronts = Consumers?.CloseAsync() ?? Task.CompletedTask;
         await server.StopAsync(drain);
         bool inTime = time.GetElapsedTime(start) < drain;
         await Export.CloseAsync();
-        await fronts;
         await server.DisposeAsync();
         return inTime;
     }
 
-    public Contracts.IoCounters Counters() => new()
+    public Contracts.IoCounters Counters() => CountersOf(Export.Metrics);
+
+    public IReadOnlyDictionary<string, IReadOnlyList<long>> Latencies() => LatenciesOf(Export.Metrics);
+
+    internal static Contracts.IoCounters CountersOf(NbdExportMetrics metrics) => new()
     {
-        Read = Of(NbdOperation.Read),
-        Write = Of(NbdOperation.Write),
-        Zero = Of(NbdOperation.WriteZeroes),
-        Discard = Of(NbdOperation.Trim),
-        Flush = Of(NbdOperation.Flush),
+        Read = Of(metrics, NbdOperation.Read),
+        Write = Of(metrics, NbdOperation.Write),
+        Zero = Of(metrics, NbdOperation.WriteZeroes),
+        Discard = Of(metrics, NbdOperation.Trim),
+        Flush = Of(metrics, NbdOperation.Flush),
     };
 
-    public IReadOnlyDictionary<string, IReadOnlyList<long>> Latencies() =>
-        Operations.ToDictionary(o => o.Name, o => Export.Metrics.Snapshot(o.Operation).LatencyBuckets, StringComparer.Ordinal);
+    internal static IReadOnlyDictionary<string, IReadOnlyList<long>> LatenciesOf(NbdExportMetrics metrics) =>
+        Operations.ToDictionary(o => o.Name, o => metrics.Snapshot(o.Operation).LatencyBuckets, StringComparer.Ordinal);
 
-    private Contracts.OpCounters Of(NbdOperation operation)
+    private static Contracts.OpCounters Of(NbdExportMetrics metrics, NbdOperation operation)
     {
-        NbdOperationSnapshot snapshot = Export.Metrics.Snapshot(operation);
+        NbdOperationSnapshot snapshot = metrics.Snapshot(operation);
         return new() { Requests = snapshot.Requests, Bytes = snapshot.Bytes, Errors = snapshot.Errors };
     }
 }

@@ -89,8 +89,8 @@ internal sealed class Volume : IAsyncDisposable
     /// <summary>Starts a guest that writes whenever this node serves the volume.</summary>
     public GuestWriter WriterOn(Node node) => GuestWriter.Start(() => Task.FromResult<NbdEndpoint?>(EndpointOn(node)), Load, Journal);
 
-    /// <summary>The guest's unix socket on a node. Throws IOException if the node is off.</summary>
-    public NbdEndpoint EndpointOn(Node node) => NbdEndpoint.Unix(SocketOn(node), Uid);
+    /// <summary>The export that serves only while this node is the primary. Throws IOException if the node is off.</summary>
+    public NbdEndpoint EndpointOn(Node node) => NbdEndpoint.Unix(SocketOn(node), Uid + "/local");
 
     public string SocketOn(Node node) => node.PathOf($"/run/colo/sockets/{Uid}.sock");
 

@@ -31,12 +31,14 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x11, "0", "1M");
         await Guest.WriteAsync(pair.B.GuestUri(uid), 0x22, "0", "64k");
 
-        // The former primary comes back, reads the record, and serves nothing.
+        // The former primary comes back, reads the record, and passes its guests on to the new one.
         await pair.A.StartAsync();
         await Eventually.TrueAsync(
             async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "the former primary is fenced");
         (await pair.A.StatusAsync(uid)).Fault.ShouldNotBeEmpty();
-        (await Guest.IoAsync(pair.A.GuestUri(uid), "write 0 4k")).ExitCode.ShouldNotBe(0);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x23, "0", "4k");
+        await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x23, "0", "4k");
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0x11, "0", "4k");
     }
 
     [Fact]

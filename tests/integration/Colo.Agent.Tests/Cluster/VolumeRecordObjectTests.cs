@@ -81,6 +81,18 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
+    public async Task The_term_of_a_forced_failover_outlasts_later_changes()
+    {
+        VolumeRecord record = (await store.TryCreateAsync(First, None)).Current!;
+
+        record = (await store.TryReplaceAsync(record, record.TakenOver("b", SecondaryState.Stale, isForced: true), None)).Current!;
+        await store.TryReplaceAsync(record, record.TakenOver("a", SecondaryState.InSync), None);
+
+        (await store.ReadAsync(None)).ShouldNotBeNull().ShouldSatisfyAllConditions(
+            read => read.Term.ShouldBe(First.Term + 2), read => read.RollbackTerm.ShouldBe(First.Term + 1));
+    }
+
+    [Fact]
     public async Task Of_two_racing_writers_exactly_one_wins_every_time()
     {
         using k8s.Kubernetes otherClient = VolumeObjects.Client(kube.Server.AdminKubeconfig);

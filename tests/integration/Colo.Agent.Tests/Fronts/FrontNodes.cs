@@ -8,13 +8,15 @@ namespace Colo.Agent.Tests.Fronts;
 
 /// <summary>
 /// Four agents with a certificate each. The agents of a and b are processes. Those of x and y run in the test and have the fronts. Tests
-/// may kill a. The way from y to b leads through a relay. The methods perform the steps of a control plane.
+/// may kill a. The way from y to b leads through a relay. Only a limits guests to the nodes with a replica. The methods perform the steps
+/// of a control plane.
 /// </summary>
 public sealed class FrontNodes : IAsyncLifetime
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly Dictionary<string, (Contracts.Agent.AgentClient Client, string Address)> nodes = [];
     private readonly Dictionary<string, AgentInProcess> users = [];
+    private readonly Dictionary<string, string> guestAddresses = [];
 
     public AgentUnderTest A { get; private set; } = null!;
 
@@ -28,9 +30,12 @@ public sealed class FrontNodes : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        (A, B) = await AgentUnderTest.BothAsync(
-            AgentUnderTest.StartAsync("a", directory.Path, Records, await ArgumentsAsync("a")),
-            AgentUnderTest.StartAsync("b", directory.Path, Records, await ArgumentsAsync("b")));
+        List<string> ofA = [.. await ArgumentsAsync("a")], ofB = [.. await ArgumentsAsync("b"), "--guest-nodes", "all"];
+        A = new("a", directory.File("a"), ofA) { ArbiterDirectory = Records };
+        B = new("b", directory.File("b"), ofB) { ArbiterDirectory = Records };
+        ofA.AddRange(["--peer-address", $"b={B.ReplicationAddress}"]);
+        ofB.AddRange(["--peer-address", $"a={A.ReplicationAddress}"]);
+        await Task.WhenAll(A.StartAsync(), B.StartAsync());
         (nodes["a"], nodes["b"]) = ((A.Client, A.ReplicationAddress), (B.Client, B.ReplicationAddress));
         FromYToB = new(B.ReplicationAddress);
         await StartUserAsync("x", $"b={B.ReplicationAddress}");
@@ -40,6 +45,10 @@ public sealed class FrontNodes : IAsyncLifetime
     public Contracts.Agent.AgentClient Client(string node) => nodes[node].Client;
 
     public AgentInProcess User(string node) => users[node];
+
+    public string GuestAddress(string node) => guestAddresses[node];
+
+    public string Socket(string node, string name) => Path.Combine(directory.File(node), "s", name + ".sock");
 
     public VolumeRecord Record(string uid) => new VolumeRecordFile(Records, uid).Read().ShouldNotBeNull();
 
@@ -98,10 +107,10 @@ public sealed class FrontNodes : IAsyncLifetime
             new AttachSecondaryRequest { Volume = volume, Peer = PeerOf(next.Secondary), Wait = true });
     }
 
-    public async Task FailOverAsync(string uid, bool isForced = false)
+    public async Task FailOverAsync(string uid, bool isForced = false, RecoveryPoint recorded = RecoveryPoint.LatestWrite)
     {
         Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
-        VolumeRecord next = Change(uid, r => r.TakenOver(r.Secondary, SecondaryState.Stale, isForced));
+        VolumeRecord next = Change(uid, r => r.TakenOver(r.Secondary, SecondaryState.Stale, isForced, recorded));
         await Client(next.Primary).StopAsync(new StopRequest { Volume = Ref(uid, next.Term), Failover = true });
     }
 
@@ -122,7 +131,7 @@ public sealed class FrontNodes : IAsyncLifetime
     private static PrepareRequest Prepare(string uid, long term, Role role)
     {
         PrepareRequest request = Request(uid, term, role);
-        request.WithoutCheckpoints = true;
+        (request.WithoutCheckpoints, request.GuestTcp) = (true, true);
         return request;
     }
 
@@ -133,7 +142,11 @@ public sealed class FrontNodes : IAsyncLifetime
     {
         string certificates = directory.File("tls-" + node);
         await Authority.MountAsync(certificates, $"{node}.{TestAuthority.AgentName}");
-        return ["--tls-directory", certificates, "--peer-timeout", "1m", "--shutdown-timeout", "10s"];
+        guestAddresses[node] = $"127.0.0.1:{LoopbackPort.FindFree()}";
+        return
+        [
+            "--tls-directory", certificates, "--peer-timeout", "1m", "--shutdown-timeout", "10s", "--guest-listen", guestAddresses[node],
+        ];
     }
 
     private async Task StartUserAsync(string node, params string[] peers)
@@ -144,6 +157,7 @@ public sealed class FrontNodes : IAsyncLifetime
             [
                 "--arbiter-directory", Records,
                 .. await ArgumentsAsync(node),
+                "--guest-nodes", "all",
                 .. peers.Append($"a={A.ReplicationAddress}").SelectMany(peer => new[] { "--peer-address", peer }),
             ]);
         nodes[node] = (users[node].Client, commandLine.ReplicationAddress);

@@ -51,6 +51,28 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Fact]
+    public async Task A_guests_request_reaches_a_local_primary_without_a_copy_or_an_allocation()
+    {
+        NullDisk disk = new();
+        DirectLink link = new(disk, new("x", life, "", MayMissWrites: false), new(), _ => Task.FromResult(true));
+        GuestNode node = new("x", _ => 1, (_, _) => Task.FromResult<PrimaryLink>(link), time, NullLogger.Instance);
+        GuestEndpoint endpoint = new(new("test", "v", "v"), new(this, _ => Task.FromResult(false)), node, follows: true);
+
+        // Only a second link needs the guest's connection.
+        GuestFront front = await GuestFront.OpenAsync(endpoint, client: null!, CancellationToken.None);
+        byte[] block = new byte[4096];
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        _ = front.WriteAsync(0, block).IsCompletedSuccessfully;
+
+        long before = GC.GetAllocatedBytesForCurrentThread();
+        bool isCompleted = front.WriteAsync(0, block).IsCompletedSuccessfully;
+        long allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+        front.End();
+
+        (isCompleted, allocated, disk.LastSource.Span.Overlaps(block), reads).ShouldBe((true, 0, true, 0));
+    }
+
+    [Fact]
     public async Task A_read_that_hangs_in_the_former_primary_does_not_touch_the_callers_buffer_later()
     {
         await using VolumeFront front = await ConnectedAsync();
@@ -206,7 +228,12 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     /// <summary>MemoryDisk allocates for each request.</summary>
     private sealed class NullDisk : Disk, IBlockDevice
     {
-        ValueTask<BlockStatus> IBlockDevice.WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) =>
-            new(BlockStatus.Ok);
+        public ReadOnlyMemory<byte> LastSource { get; private set; }
+
+        ValueTask<BlockStatus> IBlockDevice.WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+        {
+            LastSource = source;
+            return new(BlockStatus.Ok);
+        }
     }
 }

@@ -175,7 +175,12 @@ public sealed class RenderTests
         manifests.Single(m => m.Kind == "Deployment").Arguments.ShouldContain("--guest-tcp=true");
         manifests.Single(m => m.IsAgent).Arguments.ShouldContain("--guest-listen=0.0.0.0:9542");
         manifests.Single(m => m.IsAgent).Arguments.ShouldContain("--guest-tls=auto");
+        manifests.Single(m => m.IsAgent).Arguments.ShouldContain("--guest-nodes=all");
+        string service = manifests.Single(m => m.Kind == "Service").Name;
+        manifests.Single(m => m.Kind == "Deployment").Arguments
+            .ShouldContain(a => a.StartsWith($"--guest-address=nbds://{service}.", StringComparison.Ordinal));
         IReadOnlyList<Manifest> without = await ColoChart.TemplateAsync(ColoChart.Newest);
+        without.Single(m => m.IsAgent).Arguments.ShouldNotContain("--guest-nodes=all");
         without.Single(m => m.Kind == "Deployment").Arguments.ShouldNotContain(a => a.StartsWith("--guest-tcp", StringComparison.Ordinal));
         without.Single(m => m.IsAgent).Arguments
             .ShouldNotContain(a => a.StartsWith("--guest-listen", StringComparison.Ordinal));

@@ -44,7 +44,7 @@ internal sealed partial class TwoNodes
     public async Task StartAsync(string node)
     {
         AgentProcess agent = Agent(node);
-        agent.Start(Built.Program("Colo.Agent", "colo-agent"), state.Pools);
+        agent.Start(Built.Program("Colo.Agent", "colo-agent"), state);
         await agent.WaitUntilAnsweringAsync(CancellationToken.None);
     }
 

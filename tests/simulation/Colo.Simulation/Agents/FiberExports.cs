@@ -19,7 +19,7 @@ internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, 
             return new(NbdExportAnswer.Unknown("it keeps no lineage"));
         }
 
-        NbdExportAnswer answer = Await(inner.FindAsync(name, peer, cancellationToken).AsTask());
+        NbdExportAnswer answer = Fiber.Await(inner.FindAsync(name, peer, cancellationToken).AsTask());
         return new(cutsFormer || answer.Export is not { Access: not null } export ? answer : NbdExportAnswer.Serve(WithoutAccess(export)));
     }
 
@@ -32,19 +32,4 @@ internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, 
         Access = new(),
         TakesOver = false,
     };
-
-    private static T Await<T>(Task<T> task)
-    {
-        Fiber fiber = Fiber.Current ?? throw new InvalidOperationException("an export is looked up on the pool's thread");
-        if (!task.IsCompleted)
-        {
-            task.GetAwaiter().UnsafeOnCompleted(fiber.ResumeSoon);
-            while (!task.IsCompleted)
-            {
-                fiber.Wait();
-            }
-        }
-
-        return task.GetAwaiter().GetResult();
-    }
 }

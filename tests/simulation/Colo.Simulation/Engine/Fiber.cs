@@ -30,6 +30,22 @@ internal sealed class Fiber
         return fiber;
     }
 
+    /// <summary>Blocks the calling fiber until the task is complete.</summary>
+    public static T Await<T>(Task<T> task)
+    {
+        Fiber fiber = Current ?? throw new InvalidOperationException("the pool's thread must not block");
+        if (!task.IsCompleted)
+        {
+            task.GetAwaiter().UnsafeOnCompleted(fiber.ResumeSoon);
+            while (!task.IsCompleted)
+            {
+                fiber.Wait();
+            }
+        }
+
+        return task.GetAwaiter().GetResult();
+    }
+
     /// <summary>Yields to the engine until <see cref="ResumeSoon"/> is called.</summary>
     /// <exception cref="ProcessKilledException">The process was killed.</exception>
     public void Wait()
@@ -121,6 +137,8 @@ internal sealed class SimThreads(SimProcess process) : ConnectionThreads
             Monitor.Enter(gate);
         }
     }
+
+    public override T Await<T>(Task<T> task) => Fiber.Await(task);
 
     public override void PulseAll(object gate)
     {

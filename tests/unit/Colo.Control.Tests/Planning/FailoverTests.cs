@@ -244,7 +244,7 @@ public sealed class FailoverTests
         plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true));
         plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
-            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync));
+            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RollbackTerm = 8 });
         plan.Actions[3].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
         plan.Failover!.LosesWrites.ShouldBeTrue();
     }

@@ -23,6 +23,7 @@ public sealed class RecordRecoveryTests
 
         Created(plan).ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync)
         {
+            RollbackTerm = 7,
             RecordId = "r1",
             Initialized = true,
             Revision = 13,
@@ -87,6 +88,7 @@ public sealed class RecordRecoveryTests
         Created(Given.Plan(null, alone, Given.Silent("node-b", 60))).ShouldBe(
             new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.Stale)
             {
+                RollbackTerm = 7,
                 RecordId = "r1",
                 Initialized = true,
                 Revision = 13,
@@ -136,6 +138,7 @@ public sealed class RecordRecoveryTests
             new VolumeAction.CreateRecord(
                 new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale)
                 {
+                    RollbackTerm = 8,
                     RecordId = "r1",
                     Initialized = true,
                     Revision = 13,
@@ -206,6 +209,7 @@ public sealed class RecordRecoveryTests
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
             .ShouldBe(new VolumeRecord(Given.Uid, 7, "node-a", "node-b", SecondaryState.InSync)
             {
+                RollbackTerm = 7,
                 RecordId = "r1",
                 Initialized = true,
                 Revision = 21,

@@ -1,0 +1,17 @@
+{{- if .Values.agent.guestTcp.enabled }}
+# The address of all disks for guests over TCP. Any agent passes a guest's requests on to the primary of its volume.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "colo-operator.agentName" . }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "agent") | nindent 2 }}
+spec:
+  selector:
+    {{- include "colo-operator.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: agent
+  # The connections of one guest should reach one agent. On different nodes, each new one briefly interrupts the others.
+  sessionAffinity: ClientIP
+  ports:
+    - {name: nbd, port: {{ .Values.agent.ports.guest }}, targetPort: guest, protocol: TCP}
+{{- end }}

@@ -1,0 +1,177 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Server;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The export of one volume for the guests that connect to this node. Each connection gets a <see cref="GuestFront"/>.</summary>
+internal sealed class GuestEndpoint
+{
+    /// <summary>The connections share a read of the record that is this recent. A guest has up to 16.</summary>
+    private static readonly TimeSpan RecordReuse = TimeSpan.FromMilliseconds(50);
+
+    private readonly FrontRecord records;
+    private readonly DiskShape shape = new();
+    private readonly Lock guard = new();
+    private (Task<RecordAnswer> Answer, long StartedAt)? reading;
+    private volatile VolumeRecord? lastRecord;
+    private long group;
+
+    /// <param name="follows">False: guests are served only while this node is the primary.</param>
+    /// <param name="disconnected">Called after each connection. Must not throw.</param>
+    public GuestEndpoint(GuestVolume volume, FrontRecord records, GuestNode node, bool follows, Action? disconnected = null)
+    {
+        (Volume, this.records, Node, Follows, group) = (volume, records, node, follows, node.NewId());
+        Export = new(volume.Uid, shape)
+        {
+            Description = $"{volume.Namespace}/{volume.Name}",
+            DisconnectsOnShutdown = true,
+            Open = async (client, token) => await GuestFront.OpenAsync(this, client, token),
+            Disconnected = _ => disconnected?.Invoke(),
+        };
+    }
+
+    public GuestVolume Volume { get; }
+
+    public GuestNode Node { get; }
+
+    public bool Follows { get; }
+
+    public NbdExport Export { get; }
+
+    /// <summary>
+    /// A random ID. The NBD server protects the connections of one export from each other's late requests, so a fence spares the links
+    /// that were opened in the current group.
+    /// </summary>
+    public long Group => Interlocked.Read(ref group);
+
+    /// <summary>Call this when requests of an ended connection may still be on their way to the primary.</summary>
+    public void BeginNewGroup() => Interlocked.Exchange(ref group, Node.NewId());
+
+    /// <summary>Asks the primary for the size of the disk, and whether it admits a guest.</summary>
+    public async ValueTask<NbdExportAnswer> FindAsync(bool isTcp, CancellationToken token)
+    {
+        try
+        {
+            await using PrimaryLink link = await ConnectAsync(
+                await FindPrimaryAsync(token), Node.NewId(), isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open, token);
+            (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
+            return NbdExportAnswer.Serve(Export);
+        }
+        catch (IOException e)
+        {
+            return NbdExportAnswer.RefusedByPolicy(Printable.Of(e.Message, VolumeStatus.MaxTextLength));
+        }
+    }
+
+    /// <summary>A primary on this node needs no record. The last record is used while there is no answer.</summary>
+    /// <exception cref="IOException">The primary is unknown, or the record admits no guest on this node.</exception>
+    public async Task<PrimaryTerm> FindPrimaryAsync(CancellationToken token)
+    {
+        if (Node.LocalTermOf(Volume.Uid) is { } term)
+        {
+            return new(Node.Name, term);
+        }
+
+        if (!Follows)
+        {
+            throw new IOException($"node {Node.Name} is not the primary of the volume");
+        }
+
+        RecordAnswer answer = await ReadRecordAsync().WaitAsync(token);
+        VolumeRecord record = (answer.IsDeleted ? null : lastRecord)
+            ?? throw new IOException($"the record of {Volume.Namespace}/{Volume.Name} cannot be read: {answer.Failure}");
+        return RefusalBy(record) is { } refusal ? throw new IOException(refusal) : new(record.Primary, record.Term);
+    }
+
+    public Task<PrimaryLink> ConnectAsync(PrimaryTerm primary, long connection, GuestPurpose purpose, CancellationToken token) =>
+        Node.ConnectAsync(new(Volume, primary, Node.Name, connection, Group, purpose), token);
+
+    /// <summary>The primary checks the same. This check tells a guest that must leave from one that should wait.</summary>
+    public string? RefusalBy(VolumeRecord record) =>
+        ConsumerGate.RefusalByConsumers(record) ?? ConsumerGate.RefusalOfGuestNode(record, Node.Name, Node.ServesAllVolumes);
+
+    /// <summary>Never throws.</summary>
+    public Task<RecordAnswer> ReadRecordAsync()
+    {
+        lock (guard)
+        {
+            if (reading is not { } last || (last.Answer.IsCompleted && Node.Time.GetElapsedTime(last.StartedAt) >= RecordReuse))
+            {
+                reading = (Task.Run(ReadNowAsync), Node.Time.GetTimestamp());
+            }
+
+            return reading.Value.Answer;
+        }
+    }
+
+    private async Task<RecordAnswer> ReadNowAsync()
+    {
+        string failure = "it does not exist";
+        try
+        {
+            try
+            {
+                if (await records.Store.ReadAsync(CancellationToken.None) is { } record)
+                {
+                    return new(lastRecord = record, IsDeleted: false, "");
+                }
+            }
+            catch (InvalidDataException e)
+            {
+                failure = e.Message;
+            }
+
+            return new(null, await records.IsDeletedAsync(CancellationToken.None), failure);
+        }
+        catch (Exception e)
+        {
+            return new(null, IsDeleted: false, e.Message);
+        }
+    }
+
+    /// <summary>What the handshake tells a guest about the disk. The requests go to its front.</summary>
+    private sealed class DiskShape : IBlockDevice
+    {
+        private static ValueTask<BlockStatus> Unsupported => new(BlockStatus.NotSupported);
+
+        public long LengthBytes { get; set; }
+
+        public DeviceCapabilities Capabilities { get; set; } = new();
+
+        public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) => Unsupported;
+
+        public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) => Unsupported;
+
+        public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags) => Unsupported;
+
+        public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags) => Unsupported;
+
+        public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents) => Unsupported;
+
+        /// <summary>A primary flushes by itself when it is closed.</summary>
+        public ValueTask<BlockStatus> FlushAsync() => Unsupported;
+
+        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+    }
+}
+
+/// <param name="Record">Null if there was no answer. Failure says why.</param>
+internal sealed record RecordAnswer(VolumeRecord? Record, bool IsDeleted, string Failure);
+
+/// <summary>The node of a guest's endpoint.</summary>
+/// <param name="LocalTermOf">The term in which this node serves the volume with that UID as primary, or null.</param>
+/// <param name="ConnectAsync">Throws <see cref="IOException"/> if the primary is unreachable or refuses the guest.</param>
+internal sealed record GuestNode(
+    string Name,
+    Func<string, long?> LocalTermOf,
+    Func<GuestTarget, CancellationToken, Task<PrimaryLink>> ConnectAsync,
+    TimeProvider Time,
+    ILogger Log)
+{
+    /// <summary>Also those without a replica here.</summary>
+    public bool ServesAllVolumes { get; init; }
+
+    /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
+    public Func<long> NewId { get; init; } = Random.Shared.NextInt64;
+}

@@ -1,0 +1,193 @@
+using Colo.Contracts;
+using Colo.Nbd.Server;
+
+namespace Colo.Agent.Volumes;
+
+// Keeps a link to the primary that the record names, and ends the guest's connection if the guest must not continue.
+internal sealed partial class GuestFront
+{
+    private readonly long id;
+    private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
+
+    /// <summary>Completes when there is a new link.</summary>
+    private TaskCompletionSource linked = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private PrimaryTerm wanted;
+    private bool hadRemoteLink;
+
+    private GuestFront(GuestEndpoint endpoint, INbdClientConnection client, long id, LinkUse first)
+    {
+        (this.endpoint, this.client, this.id) = (endpoint, client, id);
+        (current, wanted, hadRemoteLink) = (first, first.Primary, IsRemote(first));
+    }
+
+    private GuestNode Node => endpoint.Node;
+
+    /// <summary>Call this before the end of the handshake. Any request then proves that the guest was alive after the admission.</summary>
+    /// <exception cref="IOException">The primary is unreachable, or refuses the guest.</exception>
+    public static async Task<GuestFront> OpenAsync(GuestEndpoint endpoint, INbdClientConnection client, CancellationToken token)
+    {
+        long id = endpoint.Node.NewId();
+        PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
+        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, token);
+        GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = true });
+        _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
+        return front;
+    }
+
+    public void End()
+    {
+        lock (guard)
+        {
+            if (ended.Task.IsCompleted)
+            {
+                return;
+            }
+
+            // This comes first, because the next guest waits only until the requests complete here. The primary may still get them.
+            if (hadRemoteLink)
+            {
+                endpoint.BeginNewGroup();
+            }
+
+            ended.SetResult();
+        }
+
+        current.Link.End("the guest has disconnected");
+        _ = ending.CancelAsync();
+    }
+
+    /// <summary>Closes the connection first, because the guest may reconnect and repeat a request that got no reply.</summary>
+    private void Disconnect(string reason)
+    {
+        if (!ended.Task.IsCompleted)
+        {
+            Node.Log.GuestDisconnected(endpoint.Volume.Uid, Printable.Of(reason, VolumeStatus.MaxTextLength));
+            client.Abort();
+            End();
+        }
+    }
+
+    private bool IsRemote(LinkUse use) => use.Primary.Node != Node.Name;
+
+    private async Task FollowAsync(CancellationToken token)
+    {
+        try
+        {
+            while (true)
+            {
+                // A local primary notices by itself that it was replaced. A remote one may be frozen.
+                LinkUse use = current;
+                await (IsRemote(use) ? WatchRecordAsync(use.Primary, use.Link.Ended, ages.HasOldRequest, token) : use.Link.Ended);
+                use.Link.End("the record names another primary or term");
+                await use.Link.DisposeAsync();
+                await ReconnectAsync(use, token);
+            }
+        }
+        catch (Exception e)
+        {
+            Disconnect(e.Message);
+            await current.Link.DisposeAsync();
+        }
+    }
+
+    /// <summary>Tries the same primary first, so that a link that was only cut needs no record.</summary>
+    private async Task ReconnectAsync(LinkUse former, CancellationToken token)
+    {
+        for (TimeSpan pause = VolumeFront.FirstPause; ; pause = VolumeFront.Longer(pause))
+        {
+            await Task.Delay(pause, Node.Time, token);
+            PrimaryTerm tried = wanted;
+            if (await TryConnectAsync(tried, token) is { } link)
+            {
+                Use(new(link, tried), former, await former.Link.Ended);
+                return;
+            }
+
+            if (!endpoint.Follows)
+            {
+                throw new IOException("this node no longer serves the volume");
+            }
+
+            await ReadRecordAsync(token);
+            pause = wanted == tried ? pause : TimeSpan.Zero;
+        }
+    }
+
+    private async Task<PrimaryLink?> TryConnectAsync(PrimaryTerm primary, CancellationToken token)
+    {
+        using CancellationTokenSource left = CancellationTokenSource.CreateLinkedTokenSource(token);
+        Task<PrimaryLink> opening = endpoint.ConnectAsync(primary, id, GuestPurpose.Resume, left.Token);
+        await WatchRecordAsync(primary, opening, () => endpoint.Follows, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await left.CancelAsync();
+        await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return opening.IsCompletedSuccessfully ? await opening : null;
+    }
+
+    private void Use(LinkUse next, LinkUse former, string reason)
+    {
+        if (!next.Link.Cache.HasWritesOf(former.Link.Cache))
+        {
+            Disconnect($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
+        }
+
+        lock (guard)
+        {
+            if (ended.Task.IsCompleted)
+            {
+                next.Link.End("the guest has disconnected");
+            }
+
+            hadRemoteLink |= IsRemote(next);
+            current = next;
+        }
+
+        Interlocked.Exchange(ref linked, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        if (next.Primary != former.Primary && !next.Link.HasEnded)
+        {
+            Node.Log.GuestFollowed(endpoint.Volume.Uid, next.Primary.Node, next.Primary.Term, reason);
+        }
+    }
+
+    /// <summary>Returns when the work is done, or when the record names another primary or term.</summary>
+    private async Task WatchRecordAsync(PrimaryTerm watched, Task work, Func<bool> isStalled, CancellationToken token)
+    {
+        while (wanted == watched && await Task.WhenAny(work, Task.Delay(VolumeFront.PollInterval, Node.Time, token)) != work)
+        {
+            token.ThrowIfCancellationRequested();
+            if (isStalled())
+            {
+                await ReadRecordAsync(token);
+            }
+        }
+    }
+
+    /// <summary>No answer changes nothing, because waiting is always safe.</summary>
+    private async Task ReadRecordAsync(CancellationToken token)
+    {
+        RecordAnswer answer = await endpoint.ReadRecordAsync().WaitAsync(token);
+        LinkUse last = current;
+        if (answer.IsDeleted)
+        {
+            Disconnect("the volume was deleted");
+        }
+        else if (answer.Record is not { } record || (record.Term < wanted.Term && !last.Link.HasEnded))
+        {
+            return;
+        }
+        else if (record.RollbackTerm > last.Primary.Term || record.Term < wanted.Term
+            || (record.Term == wanted.Term && record.Primary != wanted.Node))
+        {
+            // The guest's memory would contradict the disk.
+            Disconnect("a failover may have discarded acknowledged writes");
+        }
+        else if (endpoint.RefusalBy(record) is { } refusal)
+        {
+            Disconnect(refusal);
+        }
+        else
+        {
+            wanted = new(record.Primary, record.Term);
+        }
+    }
+}

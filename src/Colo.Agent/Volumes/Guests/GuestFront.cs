@@ -1,0 +1,260 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+using System.Threading.Tasks.Sources;
+using Colo.Blocks;
+using Colo.Nbd.Server;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// The disk of one NBD connection of a guest. It sends each request to the current primary. If the link to the primary ends first, it
+/// repeats the request on the next link. README.md explains why no request of a dead guest lands later.
+/// </summary>
+/// <remarks>This file has the requests. GuestFront.Follow.cs keeps the link. The NBD server has validated each request.</remarks>
+internal sealed partial class GuestFront : IClientDevice
+{
+    private readonly GuestEndpoint endpoint;
+    private readonly INbdClientConnection client;
+    private readonly RequestAges ages = new();
+    private readonly SemaphoreSlim preparing = new(1);
+    private readonly Lock guard = new();
+    private readonly Stack<PendingCall> idle = new();
+    private volatile LinkUse current;
+
+    /// <summary>The last terms in which this connection has fenced other guests: before any request, and before a change.</summary>
+    private long readsFencedIn;
+    private long changesFencedIn;
+
+    /// <summary>A link, and how far it is prepared for requests.</summary>
+    private sealed class LinkUse(PrimaryLink link, PrimaryTerm primary)
+    {
+        public volatile bool MayRead;
+        public volatile bool MayChange;
+
+        public PrimaryLink Link => link;
+
+        public PrimaryTerm Primary => primary;
+
+        /// <summary>The guest was alive after the primary had admitted this link.</summary>
+        public bool IsProven { get; set; }
+    }
+
+    private readonly record struct Attempt(FrontRequest Request, PrimaryLink Link, int Age, long Start);
+
+    public long LengthBytes => endpoint.Export.Device.LengthBytes;
+
+    public DeviceCapabilities Capabilities => endpoint.Export.Device.Capabilities;
+
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        Execute(new(NbdOperation.Read, new(offsetBytes, destination.Length)) { Destination = destination });
+
+    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.Write, new(offsetBytes, source.Length), flags) { Source = source });
+
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.WriteZeroes, range, flags));
+
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.Trim, range, flags));
+
+    public ValueTask<BlockStatus> FlushAsync() => Execute(new(NbdOperation.Flush));
+
+    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
+        Execute(new(NbdOperation.BlockStatus, range) { Extents = extents, MaxExtents = maxExtents });
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private ValueTask<BlockStatus> Execute(in FrontRequest request) =>
+        current is var use && (request.IsChange ? use.MayChange : use.MayRead) && !use.Link.HasEnded
+            ? Send(use.Link, request)
+            : SendWhenPreparedAsync(request);
+
+    /// <summary>Allocates nothing unless the request must be repeated.</summary>
+    private ValueTask<BlockStatus> Send(PrimaryLink link, in FrontRequest request)
+    {
+        Attempt attempt = new(request, link, ages.Begin(), Stopwatch.GetTimestamp());
+        ValueTask<BlockStatus> result;
+        try
+        {
+            result = link.SendAsync(request);
+        }
+        catch (Exception e)
+        {
+            result = ValueTask.FromException<BlockStatus>(e);
+        }
+
+        if (result.IsCompletedSuccessfully)
+        {
+            return Finish(attempt, result.Result);
+        }
+
+        PendingCall? call;
+        lock (guard)
+        {
+            idle.TryPop(out call);
+        }
+
+        return (call ?? new(this)).Watch(attempt, result);
+    }
+
+    private ValueTask<BlockStatus> Finish(in Attempt attempt, BlockStatus status)
+    {
+        ages.End(attempt.Age);
+        if (attempt.Link.Finish(attempt.Request, status, attempt.Start))
+        {
+            // A discard is a hint. The disk of the next primary may lack it.
+            return new(status == BlockStatus.NotSupported && attempt.Request.Operation == NbdOperation.Trim ? BlockStatus.Ok : status);
+        }
+
+        attempt.Link.End("it no longer serves the volume");
+        attempt.Request.Extents?.Clear();
+        return SendWhenPreparedAsync(attempt.Request);
+    }
+
+    private async ValueTask<BlockStatus> SendWhenPreparedAsync(FrontRequest request)
+    {
+        int age = ages.Begin();
+        PrimaryLink? link = await WaitForLinkAsync(request.IsChange);
+        ages.End(age);
+        return link is null ? BlockStatus.Shutdown : await Send(link, request);
+    }
+
+    /// <returns>Null if the connection has ended.</returns>
+    private async Task<PrimaryLink?> WaitForLinkAsync(bool isChange)
+    {
+        while (true)
+        {
+            Task changed = Volatile.Read(ref linked).Task;
+            LinkUse use = current;
+            if (ended.Task.IsCompleted)
+            {
+                return null;
+            }
+
+            if (use.Link.HasEnded)
+            {
+                await Task.WhenAny(changed, ended.Task);
+                continue;
+            }
+
+            await preparing.WaitAsync();
+            try
+            {
+                if (!use.Link.HasEnded && await TryProveAsync(use) && await TryFenceAsync(use, isChange))
+                {
+                    return use.Link;
+                }
+            }
+            finally
+            {
+                preparing.Release();
+            }
+        }
+    }
+
+    /// <summary>The former link may have been cut because the guest is dead and its successor has begun.</summary>
+    private async Task<bool> TryProveAsync(LinkUse use)
+    {
+        if (!use.IsProven)
+        {
+            Task<bool> isAlive = client.ProveAliveAsync();
+            use.IsProven = await Task.WhenAny(isAlive, ended.Task) == isAlive && await isAlive;
+            if (!use.IsProven)
+            {
+                Disconnect("the guest failed the liveness probe");
+            }
+        }
+
+        return use.IsProven;
+    }
+
+    /// <summary>Has the primary cut the links of other guests, which may be dead. Once a term, or two guests would never stop.</summary>
+    private async Task<bool> TryFenceAsync(LinkUse use, bool isChange)
+    {
+        long term = use.Primary.Term;
+        if ((isChange ? changesFencedIn : readsFencedIn) != term)
+        {
+            if (!await use.Link.FenceAsync(endpoint.Group))
+            {
+                use.Link.End("another guest has connected");
+                return false;
+            }
+
+            (readsFencedIn, changesFencedIn) = (term, isChange ? term : changesFencedIn);
+        }
+
+        (use.MayRead, use.MayChange) = (true, changesFencedIn == term);
+        return true;
+    }
+
+    /// <summary>A request that completes later. The object and its delegate are reused, so waiting does not allocate.</summary>
+    private sealed class PendingCall : IValueTaskSource<BlockStatus>
+    {
+        private readonly GuestFront front;
+        private readonly Action completed;
+        private ManualResetValueTaskSourceCore<BlockStatus> core;
+        private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter awaiter;
+
+        /// <summary>Null while the request is being repeated.</summary>
+        private Attempt? attempt;
+
+        public PendingCall(GuestFront front) => (this.front, completed) = (front, Completed);
+
+        public ValueTask<BlockStatus> Watch(in Attempt? begun, ValueTask<BlockStatus> result)
+        {
+            ValueTask<BlockStatus> answer = new(this, core.Version);
+            (attempt, awaiter) = (begun, result.ConfigureAwait(false).GetAwaiter());
+            awaiter.UnsafeOnCompleted(completed);
+            return answer;
+        }
+
+        public BlockStatus GetResult(short token)
+        {
+            BlockStatus status = core.GetResult(token);
+            core.Reset();
+            (attempt, awaiter) = (null, default);
+            lock (front.guard)
+            {
+                front.idle.Push(this);
+            }
+
+            return status;
+        }
+
+        public ValueTaskSourceStatus GetStatus(short token) => core.GetStatus(token);
+
+        public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+            core.OnCompleted(continuation, state, token, flags);
+
+        private void Completed()
+        {
+            BlockStatus status;
+            try
+            {
+                status = awaiter.GetResult();
+            }
+            catch (Exception e)
+            {
+                // This is a bug of the disk. The NBD server logs it and answers EIO.
+                if (attempt is { } failed)
+                {
+                    front.ages.End(failed.Age);
+                    failed.Link.Finish(failed.Request, BlockStatus.IoError, failed.Start);
+                }
+
+                core.SetException(e);
+                return;
+            }
+
+            ValueTask<BlockStatus> result = attempt is { } finished ? front.Finish(finished, status) : new(status);
+            if (result.IsCompletedSuccessfully)
+            {
+                core.SetResult(result.Result);
+                return;
+            }
+
+            (attempt, awaiter) = (null, result.ConfigureAwait(false).GetAwaiter());
+            awaiter.UnsafeOnCompleted(completed);
+        }
+    }
+}

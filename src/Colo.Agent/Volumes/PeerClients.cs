@@ -1,0 +1,44 @@
+using Colo.Agent.Hosting;
+using Colo.Agent.Options;
+using Colo.Hosting;
+using Colo.Nbd.Client;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The settings with which this agent connects to the replication listener of another one.</summary>
+public sealed class PeerClients(
+    AgentOptions options, CertificateFiles certificates, PeerNames peers, ILoggerFactory logs, TimeProvider time)
+{
+    /// <summary>Bounds the requests to a secondary that the peer timeout does not cover, such as the flushes of a resync.</summary>
+    private static readonly TimeSpan SlowestRequest = TimeSpan.FromSeconds(30);
+
+    /// <summary>The limit for requests to a secondary: enough for a guest with 16 QEMU connections, plus a resync.</summary>
+    private const int MaxInFlight = 320;
+
+    public void TlsFailed(PeerSpec peer, string reason) => peers.Refused(PeerNames.Outgoing, peer.ReplicationAddress, reason);
+
+    public NbdClientOptions OptionsFor(PeerSpec peer, string export)
+    {
+        bool tls = certificates.IsEnabled;
+        return new()
+        {
+            Endpoint = NbdReplicationLink.EndpointOf(peer, export, tls),
+            Tls = tls
+                ? new()
+                {
+                    TrustedAuthorities = certificates.Current.Authorities,
+                    ClientCertificate = certificates.Current.Leaf,
+                    Intermediates = certificates.Current.Intermediates,
+                    ServerRefusal = server => peers.RefusalOfSecondary(server, peer.Node),
+                }
+                : null,
+            MaxInFlight = MaxInFlight,
+            RequestTimeout = options.Limits.PeerTimeout + SlowestRequest,
+            PeerSilence = NbdListeners.PeerSilence(options),
+            RequestCheckpoint = true,
+            TimeProvider = time,
+            Logger = logs.CreateLogger<NbdClientDevice>(),
+        };
+    }
+}

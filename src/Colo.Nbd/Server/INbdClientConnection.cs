@@ -1,0 +1,14 @@
+namespace Colo.Nbd.Server;
+
+/// <summary>The connection of one client, as the device that serves it sees it. See <see cref="NbdExport.Open"/>.</summary>
+public interface INbdClientConnection
+{
+    /// <summary>
+    /// True if the client was alive at some time after this call. Call it only while a request is pending. Over TCP it sends a byte of
+    /// the next reply, so it returns false if it is repeated more than twice without a reply in between.
+    /// </summary>
+    Task<bool> ProveAliveAsync();
+
+    /// <summary>Closes the connection. The client gets no further reply.</summary>
+    void Abort();
+}

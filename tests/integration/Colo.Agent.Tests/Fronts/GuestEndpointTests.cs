@@ -1,0 +1,242 @@
+using System.Security.Cryptography.X509Certificates;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+using Colo.Testing;
+using static Colo.Agent.Tests.AgentPair;
+
+namespace Colo.Agent.Tests.Fronts;
+
+/// <summary>NBD guests that connect on any node, on real agents with TLS. No guest reconnects.</summary>
+public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNodes>
+{
+    private const int Writes = 100;
+
+    private static readonly GuestWriterOptions Load = new()
+    {
+        Workers = 8, Seed = 1, MaxSlotsPerWrite = 4, FuaRate = 0.05, FlushRate = 0.05, ReadBackRate = 0.2, Reconnect = false,
+        ThinkTime = TimeSpan.FromMilliseconds(1),
+    };
+
+    [Theory]
+    [InlineData("a", "b")]
+    [InlineData("b", "a")]
+    public async Task A_guest_keeps_its_connection_through_switchovers_a_kill_and_a_failover(string primary, string secondary)
+    {
+        string uid = await nodes.CreateAsync(primary, secondary);
+        await using GuestWriter guest = GuestWriter.Start(UriOn("b", uid), Load);
+        await guest.WaitForWritesAsync(Writes);
+        do
+        {
+            await nodes.SwitchOverAsync(uid);
+            await guest.WaitForWritesAsync(Writes, "writes after a switchover");
+        }
+        while (nodes.Record(uid).Primary != "a");
+
+        await nodes.A.KillAsync();
+        await nodes.A.StartAsync();
+        await guest.WaitForWritesAsync(Writes, "writes after a restart of the primary");
+
+        await nodes.A.KillAsync();
+        await nodes.FailOverAsync(uid);
+        await guest.WaitForWritesAsync(Writes, "writes after a failover");
+        await guest.VerifyAsync();
+    }
+
+    [Fact]
+    public async Task A_guest_leaves_a_frozen_primary_and_the_guest_of_that_primary_follows_when_it_wakes_up()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice ofFormer = await NbdClient.ConnectAsync(UriOn("a", uid));
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await ofFormer.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await guest.ShouldHoldAsync(0xaa);
+
+        await nodes.A.SignalAsync("STOP");
+        try
+        {
+            await nodes.FailOverAsync(uid);
+            (await guest.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        }
+        finally
+        {
+            await nodes.A.SignalAsync("CONT");
+        }
+
+        (await ofFormer.FillAsync(0xcc)).ShouldBe(BlockStatus.Ok);
+        await guest.ShouldHoldAsync(0xcc);
+    }
+
+    [Fact]
+    public async Task A_guest_over_TCP_on_a_node_without_a_replica_follows_the_primary()
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await using NbdClientDevice guest = await ConnectOverTcpAsync("y", $"test/{uid}/{uid}", $"{uid}.test");
+
+        // More links than a connection has probes without a reply.
+        for (byte pattern = 1; pattern <= 5; pattern++)
+        {
+            (await guest.FillAsync(pattern)).ShouldBe(BlockStatus.Ok);
+            await nodes.SwitchOverAsync(uid);
+            await guest.ShouldHoldAsync(pattern);
+        }
+    }
+
+    [Theory]
+    [InlineData("b", "test/UID/UID", "other.test", "its certificate is for other.test.colo-guest")]
+    [InlineData("b", "test/other/UID", "other.test", "the volume with this UID has another name")]
+    [InlineData("b", "UID", "UID.test", "is served on this node")]
+    [InlineData("b", "test/../UID", "UID.test", "is served on this node")]
+    [InlineData("a", "test/UID/UID", "UID.test", "node y has no replica of the volume")]
+    public async Task A_guest_on_a_node_without_a_replica_needs_the_volumes_name_its_certificate_and_the_primarys_consent(
+        string primary, string export, string subject, string refusal)
+    {
+        string uid = await nodes.CreateAsync(primary, "x");
+
+        NbdClientException e = await Should.ThrowAsync<NbdClientException>(() => ConnectOverTcpAsync(
+            "y", export.Replace("UID", uid, StringComparison.Ordinal), subject.Replace("UID", uid, StringComparison.Ordinal)));
+
+        e.Message.ShouldContain(refusal);
+    }
+
+    [Theory]
+    [InlineData("b")]
+    [InlineData("x")]
+    [InlineData("y")]
+    public async Task A_late_write_of_an_ended_guest_does_not_overwrite_its_successor(string successorNode)
+    {
+        string uid = await nodes.CreateAsync("b", "y");
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(UriOn("y", uid));
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        nodes.FromYToB.HoldBack();
+        Task<BlockStatus> late = former.FillAsync(0xaa);
+        await Eventually.TrueAsync(() => nodes.FromYToB.HoldsData, "the write has left node y");
+        former.Abort();
+        await late;
+
+        await using NbdClientDevice successor = await NbdClient.ConnectAsync(
+            successorNode == "x" ? SharedUriOn("x", uid) : UriOn(successorNode, uid));
+        (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        await nodes.FromYToB.DeliverLateAsync();
+
+        await successor.ShouldHoldAsync(0xbb);
+    }
+
+    [Fact]
+    public async Task The_held_writes_of_a_guest_that_died_unnoticed_are_not_repeated_on_the_next_primary()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using RunningTool former = RunningTool.Start("/usr/bin/python3", ["-c", $"""
+            import nbd, os, time
+            h = nbd.NBD()
+            h.connect_uri('{UriOn("b", uid)}')
+            h.pwrite(bytes([0x11]) * 4096, 0)
+            os.kill({nodes.A.Pid}, 9)
+            while 'zombie' not in (open('/proc/{nodes.A.Pid}/status').read() if os.path.exists('/proc/{nodes.A.Pid}') else 'zombie'):
+                time.sleep(0.01)
+            # More requests than the server starts. It then does not read the end of the connection.
+            block = nbd.Buffer.from_bytearray(bytearray([0xaa]) * 512)
+            for i in range(300):
+                h.aio_pwrite(block, 0)
+            while h.aio_get_direction() & nbd.AIO_DIRECTION_WRITE:
+                h.poll(100)
+            os._exit(0)
+            """]);
+        (await former.WaitAsync()).EnsureSuccess();
+
+        await nodes.FailOverAsync(uid);
+
+        await nodes.B.LoggedAsync($"volume {uid}: a guest is disconnected: the guest failed the liveness probe");
+        await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("b", uid));
+        await successor.ShouldHoldAsync(0x11);
+    }
+
+    [Fact]
+    public async Task A_guest_that_lives_is_only_paused_by_guests_on_other_nodes()
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await using GuestWriter guest = GuestWriter.Start(UriOn("x", uid), Load);
+        foreach (string other in new[] { UriOn("b", uid), UriOn("x", uid), SharedUriOn("y", uid) })
+        {
+            await guest.WaitForWritesAsync(Writes);
+            await Guest.WriteAsync(other, 0x22, "12M", "1M");
+        }
+
+        await guest.VerifyAsync();
+    }
+
+    [Theory]
+    [InlineData(true, RecoveryPoint.LatestWrite)]
+    [InlineData(false, RecoveryPoint.LastCheckpoint)]
+    public async Task A_failover_that_may_discard_writes_ends_the_connection(bool isForced, RecoveryPoint point)
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await nodes.A.KillAsync();
+        Task<BlockStatus> waiting = guest.FillAsync(0xaa);
+
+        await nodes.FailOverAsync(uid, isForced, point);
+
+        (await waiting).ShouldNotBe(BlockStatus.Ok);
+        guest.State.ShouldNotBe(NbdClientState.Connected);
+        await using NbdClientDevice next = await NbdClient.ConnectAsync(UriOn("b", uid));
+        await next.ShouldHoldAsync(0x11);
+    }
+
+    [Fact]
+    public async Task A_consumer_ends_the_connection_of_a_guest_on_another_node()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await using Volumes.IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+
+        (await guest.FillAsync(0xaa)).ShouldNotBe(BlockStatus.Ok);
+        await front.ShouldHoldAsync(0x11);
+        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(UriOn("b", uid))))
+            .Message.ShouldContain("in use as a block device on x");
+    }
+
+    [Fact]
+    public async Task The_local_export_serves_only_while_its_node_is_the_primary()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        string local = $"nbd+unix:///{uid}/local?socket={nodes.Socket("a", uid)}";
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(local);
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await nodes.SwitchOverAsync(uid);
+
+        (await guest.FillAsync(0xaa)).ShouldNotBe(BlockStatus.Ok);
+        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(local))).Message.ShouldContain("is not the primary");
+    }
+
+    [Fact]
+    public async Task Deleting_the_volume_ends_the_connection_and_removes_the_socket_of_the_secondary()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
+
+        await nodes.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), VolumeDeleted = true });
+
+        (await guest.FillAsync(0xaa)).ShouldNotBe(BlockStatus.Ok);
+        File.Exists(nodes.Socket("b", uid)).ShouldBeFalse();
+    }
+
+    private string UriOn(string node, string uid) => $"nbd+unix:///{uid}?socket={nodes.Socket(node, uid)}";
+
+    private string SharedUriOn(string node, string uid) => $"nbd+unix:///test/{uid}/{uid}?socket={nodes.Socket(node, "any.volume")}";
+
+    private async Task<NbdClientDevice> ConnectOverTcpAsync(string node, string export, string subject)
+    {
+        using X509Certificate2 certificate = nodes.Authority.Issue($"{subject}.{CertificateNames.Guest}");
+        using X509Certificate2 authority = X509Certificate2.CreateFromPem(nodes.Authority.Pem);
+        return await NbdClient.ConnectAsync(new NbdClientOptions
+        {
+            Endpoint = NbdEndpoint.Parse($"nbds://{nodes.GuestAddress(node)}/{export}"),
+            Tls = new() { TrustedAuthorities = [authority], ClientCertificate = certificate, VerifyServerName = false },
+        });
+    }
+}
