@@ -55,6 +55,21 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
                     - {name: usr, hostPath: {path: /usr} }
                     - {name: data, persistentVolumeClaim: {claimName: {{name}} } }
             """);
+        await WaitBoundAsync();
+    }
+
+    /// <summary>Applies only a ReadWriteMany Block claim. The caller creates and deletes its pods.</summary>
+    public Task ApplySharedBlockAsync() => cluster.Kubectl.ApplyAsync(
+        $$"""
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: {{name}}}
+        spec: {storageClassName: colo, accessModes: [ReadWriteMany], volumeMode: Block, resources: {requests: {storage: 256Mi} } }
+        """);
+
+    /// <summary>Returns when the volume is Protected.</summary>
+    public async Task WaitBoundAsync()
+    {
         await Poll.UntilAsync($"{name} is bound", async () =>
         {
             volume = (await cluster.Kubectl.OutputAsync("get", "pvc", name, "-o", "jsonpath={.spec.volumeName}")).Trim();

@@ -10,7 +10,10 @@ fail() { echo "GUEST failed: $*"; poweroff -f; }
 
 files=16
 for word in $(cat /proc/cmdline); do
-  case $word in guest.files=*) files=${word#guest.files=} ;; esac
+  case $word in
+    guest.files=*) files=${word#guest.files=} ;;
+    guest.until=line) (read -r _ < /dev/console; touch /enough) & ;; # a line on the console ends the writing early
+  esac
 done
 
 tries=0
@@ -40,6 +43,7 @@ while [ $n -le $end ]; do
   echo $n > /disk/count
   sync
   echo "GUEST wrote $n"
+  [ -e /enough ] && end=$n
   n=$((n + 1))
 done
 
