@@ -54,6 +54,18 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         MustBeExercised.Except(exercised, StringComparer.Ordinal).ShouldBeEmpty("never exercised, so never tested");
     }
 
+    [Theory]
+    [InlineData(World.Profile.FirstPodSeed)]
+    [InlineData(World.Profile.FirstFollowingSeed)]
+    public async Task The_first_seeds_with_fronts_keep_every_promise(int first) =>
+        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "3")).EnsureSuccess();
+
+    [Theory, Trait("Run", "faults")]
+    [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
+    [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
+    public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
+        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
+
     [Fact]
     public async Task The_same_seed_gives_the_same_trace_to_the_byte()
     {

@@ -13,6 +13,7 @@ public sealed class MutantTests(ITestOutputHelper output)
     {
         ["acknowledged-before-the-arbiter"] = 2,
         ["adopted-holes-are-data"] = 13,
+        ["consumers-former-connection-not-cut"] = 801,
         ["dead-guests-late-writes-taken"] = 2,
         ["deleted-without-consent"] = 3,
         ["empty-replica-allowed"] = 27,
@@ -27,8 +28,10 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["older-copy-serves"] = 127,
         ["peers-life-ignored"] = 15,
         ["peers-map-ignored"] = 43,
+        ["remote-guest-not-fenced"] = 902,
         ["remount-not-seen"] = 102,
         ["revision-ignored"] = 68,
+        ["revoked-token-accepted"] = 802,
         ["secondary-flush-skipped"] = 2,
         ["stale-promoted"] = 2,
         ["torn-map-trusted"] = 141,

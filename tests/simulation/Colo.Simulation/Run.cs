@@ -48,9 +48,8 @@ internal sealed class Run
         }
 
         RunResult result = new(
-            seed, failure, world.Trace.Hash, world.Engine.Steps, world.Engine.Elapsed, world.Guests.Sum(g => g.Writes), world.Coverage,
-            faults,
-            [.. world.Trace.Last]);
+            seed, failure, world.Trace.Hash, world.Engine.Steps, world.Engine.Elapsed,
+            world.Guests.Sum(g => g.Writes) + world.Users.Writes, world.Coverage, faults, [.. world.Trace.Last]);
         await run.CleanUpAsync();
         return result;
     }
@@ -69,6 +68,7 @@ internal sealed class Run
         await watcher.Time.DelayAsync(FaultPeriod);
         world.Trace.Log("no more faults");
         injector.End();
+        world.Users.Calm();
 
         // A primary may need this long to notice that its secondary's machine has restarted.
         await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
@@ -95,6 +95,12 @@ internal sealed class Run
                     + $"{world.Arbiter.Record}"));
                 return;
             }
+        }
+
+        if (world.HasFronts && !await world.Users.FinishAsync(watcher, Recovery))
+        {
+            world.Violated(new("liveness", $"the volume is Protected, but its user cannot write: {world.Arbiter.Record}"));
+            return;
         }
 
         await QuiesceAsync(watcher);

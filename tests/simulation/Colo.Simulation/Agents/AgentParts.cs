@@ -53,6 +53,8 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         new(new PeerNames(new AgentOptions(), TimeProvider.System, NullLogger<PeerNames>.Instance), TimeProvider.System,
             NullLogger<ReplicationExports>.Instance);
 
+    public SimFronts Fronts => field ??= new(this);
+
     public IReplicationExports Replication => new SimExports(this);
 
     public string ReplicationAddress => Machine.Node;
@@ -94,6 +96,15 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
         IBlockDevice Wrap(IBlockDevice device) =>
             new Bounds.Counted(Mutant.WrapGuest(new AcknowledgementChecks.Watched(device, replica, this), this), this, "primary");
+    }
+
+    public async Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary)
+    {
+        IGuestExport plain = await ServeAsync(primary.Spec, primary.Replica);
+        return World.HasFronts ? Fronts.Serve(primary, new GuestDisk(primary.Replica, Wrap, endsRequests: true), plain) : plain;
+
+        IBlockDevice Wrap(IBlockDevice device) =>
+            new Attempts(new AcknowledgementChecks.Watched(device, primary.Replica, this), primary.Spec.Term, this);
     }
 
     public string GuestTcpUri(string uid) => "";

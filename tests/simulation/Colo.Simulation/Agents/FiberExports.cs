@@ -1,14 +1,15 @@
 using Colo.Agent.Volumes;
 using Colo.Nbd.Server;
 using Colo.Simulation.Engine;
+using Colo.Simulation.Mutants;
 
 namespace Colo.Simulation.Agents;
 
 /// <summary>Wraps the agent's replication exports, so that a handshake waits on the connection's fiber.</summary>
 /// <param name="inner">The agent's exports.</param>
 /// <param name="showsLineage">False simulates an older agent without lineage.</param>
-/// <param name="cutsFormer">False plants a bug that leaves a primary's former connection open.</param>
-internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, bool cutsFormer) : INbdExportProvider
+/// <param name="mutant">May plant a bug that leaves former connections open.</param>
+internal sealed class FiberExports(INbdExportProvider inner, bool showsLineage, Mutant mutant) : INbdExportProvider
 {
     public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) => new([]);
 
@@ -20,12 +21,17 @@ internal sealed class FiberExports(ReplicationExports inner, bool showsLineage, 
         }
 
         NbdExportAnswer answer = Fiber.Await(inner.FindAsync(name, peer, cancellationToken).AsTask());
+        bool cutsFormer = name.StartsWith("front/", StringComparison.Ordinal) ? mutant.CutsFormerFront
+            : name.StartsWith("guest/", StringComparison.Ordinal) ? mutant.CutsRemoteGuests
+            : mutant.CutsFormerConnection;
         return new(cutsFormer || answer.Export is not { Access: not null } export ? answer : NbdExportAnswer.Serve(WithoutAccess(export)));
     }
 
     private static NbdExport WithoutAccess(NbdExport export) => new(export.Name, export.Device)
     {
         Description = export.Description,
+        DisconnectsOnShutdown = export.DisconnectsOnShutdown,
+        Open = export.Open,
         Checkpoint = export.Checkpoint,
         Connected = export.Connected,
         Disconnected = export.Disconnected,

@@ -32,12 +32,19 @@ internal sealed class SimAgent
         this.parts = parts;
         Volume = new(parts, SimWorld.Uid, Pool);
         server = new NbdServer(
-            ServerOptions(parts), new FiberExports(parts.Exports, parts.Profile.KeepsLineage, parts.Mutant.CutsFormerConnection),
+            ServerOptions(parts), new FiberExports(Fronts.Beside(parts.Exports), parts.Profile.KeepsLineage, parts.Mutant),
             time: parts.Process.Time);
+        if (parts.Profile.Users == UserKind.FollowingGuests)
+        {
+            Fronts.ListenForGuests();
+        }
+
         parts.Network.Listen(parts.Process, parts.Node, ReplicationPort, stream => _ = server.Serve(stream, new NbdPeer(stream.PeerNode)));
     }
 
     public SimProcess Process => parts.Process;
+
+    public SimFronts Fronts => parts.Fronts;
 
     public Replica Volume { get; private set; }
 
@@ -85,6 +92,7 @@ internal sealed class SimAgent
             TotalBytes = 1L << 40,
             MaxFileBytes = parts.Profile.DiskBytes,
         });
+        reply.Node.Fronts.AddRange(Fronts.Reports.All());
         if (Volume.HasReplica)
         {
             reply.Volumes.Add(Volume.Status());

@@ -25,7 +25,7 @@ internal sealed class SimConnection(IReplicationLink outer, NbdReplicationLink i
         return new SimConnection(parts.Mutant.Wrap(new WatchedLink(carried, parts), parts), connected);
     }
 
-    private static NbdClientOptions OptionsOf(AgentParts parts, PeerSpec peer, string export) => new()
+    public static NbdClientOptions OptionsOf(AgentParts parts, PeerSpec peer, string export) => new()
     {
         Endpoint = NbdEndpoint.Tcp(peer.Node, exportName: export),
         Dial = endpoint => parts.Network.Dial(parts.Process, parts.Node, endpoint.Host!, SimAgent.ReplicationPort),

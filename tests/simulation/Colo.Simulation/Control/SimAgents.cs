@@ -19,6 +19,8 @@ internal sealed class SimAgents(SimProcess process, string node, SimWorld world)
 
     public IReadOnlyCollection<string> NodesOf(string uid) => [.. world.Machines.Select(m => m.Node)];
 
+    public IReadOnlyCollection<string> NodesWithFrontOf(string uid) => world.Profile.Users == UserKind.Pods ? NodesOf(uid) : [];
+
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         [.. (await Task.WhenAll(nodes.Select(n => LookAsync(uid, n, token)))).Select(s => world.Mutant.Change(s))];
 
@@ -34,7 +36,11 @@ internal sealed class SimAgents(SimProcess process, string node, SimWorld world)
             StatusReply reply = await calls.CallAsync<StatusReply>(other, new StatusRequest { Uid = uid }, AnswerBound, token);
             heard[other] = (process.Time.GetTimestamp(), reply.Node.Stopping);
             VolumeStatus? volume = reply.Volumes.FirstOrDefault(v => v.Uid == uid);
-            return new(other, TimeSpan.Zero, null, reply.Node, volume) { WasStopping = reply.Node.Stopping };
+            return new(other, TimeSpan.Zero, null, reply.Node, volume)
+            {
+                WasStopping = reply.Node.Stopping,
+                Front = reply.Node.Fronts.FirstOrDefault(),
+            };
         }
         catch (RpcException)
         {

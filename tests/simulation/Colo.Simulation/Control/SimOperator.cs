@@ -48,7 +48,7 @@ internal sealed class SimOperator
         {
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
-            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates };
+            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates, Pods = world.Users.Pods };
             VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
             ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
             VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);

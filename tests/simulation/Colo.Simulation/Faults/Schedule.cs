@@ -28,6 +28,18 @@ internal static class Schedule
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
 
+    /// <summary>The faults of a seed with fronts. Their users expect no disk error, and the other faults command a local guest.</summary>
+    private static readonly FaultKind[] WithFronts =
+    [
+        FaultKind.AgentKilled, FaultKind.AgentsKilled, FaultKind.AgentRestarted, FaultKind.PowerLost, FaultKind.PowerLostOnBoth,
+        FaultKind.BothDownStaleFirst, FaultKind.Paused, FaultKind.FailoverDuringResync, FaultKind.FailoverDuringFailover,
+        FaultKind.PeersCut, FaultKind.PeersCutOneWay, FaultKind.NodeCutOff, FaultKind.ArbiterCutOff, FaultKind.ControlCutOff,
+        FaultKind.ConnectionsBroken, FaultKind.FlowHeldBack, FaultKind.NetworkSlow, FaultKind.ArbiterDown, FaultKind.ArbiterLosesAnswers,
+        FaultKind.ArbiterSlow, FaultKind.RecordLost, FaultKind.DiskSlow, FaultKind.OperatorKilled, FaultKind.OperatorPaused,
+        FaultKind.SwitchoverAsked, FaultKind.FailoverAsked, FaultKind.SecondaryReplaced, FaultKind.ForcedOverUnreachable,
+        FaultKind.PoolRemounted,
+    ];
+
     /// <summary>Coverage events that trigger faults. A test requires that each one occurs.</summary>
     internal static readonly string[] Triggers =
     [
@@ -43,7 +55,9 @@ internal static class Schedule
     {
         IReadOnlyList<string> nodes = Profile.Of(seed).Nodes;
         Dice dice = Dice.For(seed, "faults");
-        int count = 2 + dice.Below(14);
+        bool hasFronts = Profile.Of(seed).Users != UserKind.LocalGuests;
+        FaultKind[] kinds = hasFronts ? [.. Kinds.Intersect(WithFronts)] : Kinds;
+        int count = 2 + dice.Below(hasFronts ? 8 : 14);
         List<Fault> faults = [];
         TimeSpan at = Quiet;
         for (int number = 1; number <= count; number++)
@@ -58,7 +72,7 @@ internal static class Schedule
                 1 => dice.Between(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(12)),
                 _ => dice.Between(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(30)),
             };
-            Fault fault = new(number, dice.Pick(Kinds), dice.Pick(nodes), at, lasts, dice.Pick([0.02, 0.2, 1.0]));
+            Fault fault = new(number, dice.Pick(kinds), dice.Pick(nodes), at, lasts, dice.Pick([0.02, 0.2, 1.0]));
             string moment = dice.Pick(Triggers);
             TimeSpan shortly = dice.Chance(0.4) ? TimeSpan.Zero : dice.Between(TimeSpan.Zero, TimeSpan.FromMilliseconds(80));
             int nth = 1 + dice.Below(3);
@@ -100,7 +114,7 @@ internal static class Schedule
         Add("scarce buffers", 0.2, FaultKind.BuffersScarce, length * 0.5, (0, 0));
         Add("failed epoch records", 0.2, FaultKind.EpochRecordFails, length * 0.7, (2, 20));
         AddGrowths(seed, length, faults);
-        return faults;
+        return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
         {

@@ -24,6 +24,15 @@ internal class Mutant
     /// <summary>A primary's new connection closes its former one.</summary>
     public bool CutsFormerConnection { get; init; } = true;
 
+    /// <summary>The first seed whose users can show this bug.</summary>
+    public long FirstSeed { get; init; } = 1;
+
+    /// <summary>A consumer's new connection closes its former one.</summary>
+    public bool CutsFormerFront { get; init; } = true;
+
+    /// <summary>A guest's fence closes the links of guests on other nodes.</summary>
+    public bool CutsRemoteGuests { get; init; } = true;
+
     /// <summary>A guest's requests end with its connection, and the next guest waits for that.</summary>
     public bool EndsRequestsWithGuest { get; init; } = true;
 
@@ -44,6 +53,9 @@ internal class Mutant
 
     /// <summary>Wraps the record store of an agent.</summary>
     public virtual IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) => record;
+
+    /// <summary>Wraps the record store with which a primary checks its consumers.</summary>
+    public virtual IVolumeRecordStore WrapOfGate(IVolumeRecordStore record) => record;
 
     public virtual IBlockDevice Wrap(IBlockDevice disk, Role role, AgentParts parts) => disk;
 

@@ -10,7 +10,8 @@ internal static class MutantSearch
         foreach ((string name, long likelySeed) in options.Find)
         {
             RunResult result = await Run.OfAsync(likelySeed, Mutant.Named(name), [], live: null);
-            for (long seed = options.FirstSeed; result.Failure is null && seed < options.FirstSeed + options.Seeds; seed++)
+            long first = Math.Max(options.FirstSeed, Mutant.Named(name).FirstSeed);
+            for (long seed = first; result.Failure is null && seed < first + options.Seeds; seed++)
             {
                 result = seed == likelySeed ? result : await Run.OfAsync(seed, Mutant.Named(name), [], live: null);
             }

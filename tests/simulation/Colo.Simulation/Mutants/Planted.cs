@@ -2,6 +2,7 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication;
 using Colo.Simulation.Agents;
+using Colo.Simulation.World;
 
 namespace Colo.Simulation.Mutants;
 
@@ -46,6 +47,9 @@ internal static class Planted
         ["former-connection-not-cut"] = () => new Mutant { CutsFormerConnection = false },
         ["ended-guests-request-carried-out"] = () => new Mutant { EndsRequestsWithGuest = false },
         ["dead-guests-late-writes-taken"] = () => new Mutant { ProbesFormerGuests = false },
+        ["consumers-former-connection-not-cut"] = () => new Mutant { CutsFormerFront = false, FirstSeed = Profile.FirstPodSeed },
+        ["revoked-token-accepted"] = () => new RevokedTokenAccepted { FirstSeed = Profile.FirstPodSeed },
+        ["remote-guest-not-fenced"] = () => new Mutant { CutsRemoteGuests = false, FirstSeed = Profile.FirstFollowingSeed },
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
         ["hung-disk-not-noticed"] = () => new Mutant { WaitsForState = false },
         ["deleted-without-consent"] = () => new DeletedWithoutConsent(),

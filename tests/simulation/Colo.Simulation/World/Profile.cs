@@ -2,9 +2,29 @@ using Colo.Simulation.Engine;
 
 namespace Colo.Simulation.World;
 
+internal enum UserKind
+{
+    /// <summary>A guest on each node, which uses that node's primary directly.</summary>
+    LocalGuests,
+
+    /// <summary>A pod on any node, with a front that the operator grants.</summary>
+    Pods,
+
+    /// <summary>A guest on any node, whose connection follows the primary.</summary>
+    FollowingGuests,
+}
+
 /// <summary>The configuration of volume, guest and cluster, drawn from the seed.</summary>
 internal sealed record Profile
 {
+    /// <summary>Of every thousand seeds, the hundred from here have pods.</summary>
+    public const int FirstPodSeed = 800;
+
+    /// <summary>The last hundred have guests that follow the primary.</summary>
+    public const int FirstFollowingSeed = 900;
+
+    public required UserKind Users { get; init; }
+
     public required bool IsLatestWrite { get; init; }
 
     /// <summary>The largest size of the disk.</summary>
@@ -63,6 +83,12 @@ internal sealed record Profile
         Dice dice = Dice.For(seed, "profile");
         Profile drawn = new()
         {
+            Users = (seed % 1000) switch
+            {
+                >= FirstFollowingSeed => UserKind.FollowingGuests,
+                >= FirstPodSeed => UserKind.Pods,
+                _ => UserKind.LocalGuests,
+            },
             IsLatestWrite = dice.Chance(0.65),
             DiskBytes = dice.Pick<long>([512 << 10, 512 << 10, 1 << 20, 1 << 20, 2 << 20, 2 << 20, 4608 << 10]),
             CarriesCheckpoints = dice.Chance(0.75),
@@ -83,6 +109,7 @@ internal sealed record Profile
             Grows = Dice.For(seed, "growth").Chance(0.3),
             VerifyBytesPerSecond = Dice.For(seed, "verify").Chance(0.5) ? 0 : 400 << 10,
         };
+        drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         return drawn.IsLatestWrite && dice.Chance(0.4) ? drawn with { CheckpointInterval = null } : drawn;
     }
 }

@@ -43,6 +43,7 @@ internal sealed class SimWorld : IDisposable
         Promotions = new(this, Registers, Checkpoints);
         Machines = [.. Profile.Nodes.Select(n => new Machine(n))];
         Guests = [.. Machines.Select(m => new Guest(this, m))];
+        Users = new(this);
         Volume = new ReplicatedVolume
         {
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "simulated", Uid = Uid },
@@ -126,6 +127,11 @@ internal sealed class SimWorld : IDisposable
 
     public IReadOnlyList<Guest> Guests { get; }
 
+    /// <summary>They run instead of the guests, if the profile says so.</summary>
+    public FrontUsers Users { get; }
+
+    public bool HasFronts => Profile.Users != UserKind.LocalGuests;
+
     public ReplicatedVolume Volume { get; private set; }
 
     public VolumeIntent Intent { get; set; } = VolumeIntent.None;
@@ -177,6 +183,13 @@ internal sealed class SimWorld : IDisposable
         }
 
         Operator = SimOperator.Start(this);
+        if (HasFronts)
+        {
+            SimProcess scheduler = NewProcess("scheduler");
+            Own(scheduler, Users.RunAsync(scheduler));
+            return;
+        }
+
         foreach (Guest guest in Guests)
         {
             Own(guest.Process, guest.RunAsync());

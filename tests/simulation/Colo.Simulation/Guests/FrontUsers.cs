@@ -1,0 +1,242 @@
+using Colo.Agent.Volumes;
+using Colo.Control;
+using Colo.Nbd.Client;
+using Colo.Simulation.Agents;
+using Colo.Simulation.Control;
+using Colo.Simulation.Engine;
+using Colo.Simulation.Faults;
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Guests;
+
+/// <summary>
+/// A pod, or a guest over NBD, that moves from node to node. The former one stops in order, dies with its packets still on their way, or
+/// goes on writing on a node that the operator has lost. The real operator grants and revokes the pods' fronts.
+/// </summary>
+internal sealed class FrontUsers(SimWorld world)
+{
+    private static readonly TimeSpan Step = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Long enough for the operator to give up the node, and for the successor to write.</summary>
+    private static readonly TimeSpan NodeLostFor = TimeSpan.FromSeconds(8);
+
+    /// <summary>The packets of a dead process arrive this much later.</summary>
+    private static readonly TimeSpan PacketDelay = TimeSpan.FromSeconds(3);
+
+    private readonly Dice dice = world.NewDice("users");
+    private readonly Power power = new(world);
+    private readonly Dictionary<int, (FrontUser User, bool IsAcknowledged)> writes = [];
+    private readonly List<Place> places = [];
+    private Place? wanted;
+    private FrontUser? newest;
+    private int users;
+    private bool isCalm;
+
+    /// <summary>A pod or a guest on one machine.</summary>
+    private sealed class Place(Machine machine)
+    {
+        public Machine Machine => machine;
+
+        public FrontUser? User { get; set; }
+
+        public SimProcess? Process { get; set; }
+
+        public bool IsStopped { get; set; }
+    }
+
+    public long Writes => writes.Count;
+
+    /// <summary>What the operator learns from Kubernetes.</summary>
+    public IReadOnlyDictionary<string, PodCheck> Pods =>
+        world.Machines.ToDictionary(m => m.Node, m => m == wanted?.Machine ? PodCheck.Found : new(false, "no pod"), StringComparer.Ordinal);
+
+    public void Sends(FrontUser user, int value) => writes[value] = (user, false);
+
+    public void Acknowledged(FrontUser user, int value)
+    {
+        writes[value] = (user, true);
+        if (newest is null || user.Order.CompareTo(newest.Order) > 0)
+        {
+            newest = user;
+        }
+    }
+
+    /// <summary>Returns why this write must no longer reach the primary, or null.</summary>
+    public string? WhyLate(int value) =>
+        !writes.TryGetValue(value, out (FrontUser User, bool IsAcknowledged) write) ? "no user has sent that"
+        : write.IsAcknowledged ? $"{write.User} already has its answer"
+        : newest is not null && newest.Order.CompareTo(write.User.Order) > 0 ? $"{newest} has replaced {write.User}"
+        : null;
+
+    public async Task RunAsync(SimProcess watcher)
+    {
+        while (!isCalm)
+        {
+            Place? former = wanted;
+            Machine[] free = [.. world.Machines.Where(m => !places.Exists(p => p.Machine == m))];
+            if (free.Length > 0)
+            {
+                await MoveAsync(watcher, former, dice.Pick(free));
+            }
+
+            await watcher.Time.DelayAsync(dice.Between(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(8)));
+            if (!isCalm && dice.Chance(0.3) && wanted is { Machine: { IsRunning: true } machine })
+            {
+                await KillAgentAsync(watcher, machine);
+                await watcher.Time.DelayAsync(2 * PacketDelay);
+            }
+        }
+    }
+
+    /// <summary>No more moves and kills.</summary>
+    public void Calm() => isCalm = true;
+
+    /// <summary>Stops all users. False if the last one did not write again within the time.</summary>
+    public async Task<bool> FinishAsync(SimProcess watcher, TimeSpan within)
+    {
+        TimeSpan limit = world.Engine.Elapsed + within;
+        int last = world.NextValue();
+        while (!writes.Any(w => w.Key > last && w.Value.IsAcknowledged && w.Value.User == wanted!.User))
+        {
+            await watcher.Time.DelayAsync(Step);
+            if (world.Engine.Elapsed > limit)
+            {
+                return false;
+            }
+        }
+
+        places.ForEach(Stop);
+        await watcher.Time.DelayAsync(2 * PacketDelay);
+        return true;
+    }
+
+    private async Task MoveAsync(SimProcess watcher, Place? former, Machine to)
+    {
+        if (former is not null && dice.Chance(0.5))
+        {
+            string node = former.Machine.Node;
+            if (world.Profile.Users == UserKind.Pods)
+            {
+                world.Trace.Log($"the operator loses {node}, whose pod goes on");
+                world.Network.Cut(SimOperator.Node, node);
+                world.Engine.After(NodeLostFor, () =>
+                {
+                    world.Network.Heal(SimOperator.Node, node);
+                    Stop(former);
+                });
+            }
+            else
+            {
+                world.Trace.Log($"the guest on {node} dies, and the packets that its agent sends to other nodes are late");
+                Action[] deliveries = [.. world.Machines.Where(m => m.Node != node).Select(m => world.Network.HoldBack(node, m.Node))];
+                world.Engine.After(PacketDelay, () => Array.ForEach(deliveries, deliver => deliver()));
+                await watcher.Time.DelayAsync(world.Profile.GuestPause);
+                Stop(former);
+            }
+        }
+        else if (former is not null)
+        {
+            Stop(former);
+        }
+
+        places.Add(wanted = new(to));
+        world.Own(watcher, world.Profile.Users == UserKind.Pods ? RunPodAsync(watcher, wanted) : RunGuestAsync(watcher, wanted));
+    }
+
+    private async Task KillAgentAsync(SimProcess watcher, Machine machine)
+    {
+        world.Trace.Log($"the agent of {machine.Node} is killed, and its packets are late");
+        SimProcess agent = machine.Process!;
+        world.Engine.After(PacketDelay, world.Network.HoldBackAll(agent).Deliver);
+        await watcher.Time.DelayAsync(world.Profile.GuestPause);
+        if (machine.Process == agent && machine.IsRunning && !isCalm)
+        {
+            power.Kill(machine);
+            power.StartAgent(machine);
+        }
+    }
+
+    private void Stop(Place place)
+    {
+        place.IsStopped = true;
+        if (place.Process is { IsDead: false } guest)
+        {
+            guest.Kill();
+            world.Network.Reset(guest);
+        }
+    }
+
+    /// <summary>A new agent resumes the front with its token. The pod is recreated if its front fails or its machine reboots.</summary>
+    private async Task RunPodAsync(SimProcess watcher, Place place)
+    {
+        (long token, long boot) = (0, place.Machine.Boot);
+        while (!place.IsStopped)
+        {
+            if (place.Machine is { IsRunning: true, Agent: { Process.IsPaused: false } agent })
+            {
+                (token, boot, place.User) = (boot == place.Machine.Boot ? token : 0, place.Machine.Boot, null);
+                IVolumeFront front = agent.Fronts.Open(token);
+                while (!agent.Process.IsDead && (agent.Process.IsPaused || !(place.IsStopped || front.IsRevoked)))
+                {
+                    if (place.User is null && front.Granted.IsCompletedSuccessfully)
+                    {
+                        token = await front.Granted;
+                        (place.User = new(world, agent.Process, front, (token, ++users))).Start();
+                    }
+
+                    await watcher.Time.DelayAsync(Step);
+                }
+
+                if (front.IsRevoked && place != wanted)
+                {
+                    world.Coverage.Count("case:a consumer is replaced while it runs");
+                }
+
+                if (!agent.Process.IsDead)
+                {
+                    token = 0;
+                    world.Own(agent.Process, front.DisposeAsync().AsTask());
+                }
+            }
+
+            await watcher.Time.DelayAsync(Step);
+        }
+
+        places.Remove(place);
+    }
+
+    /// <summary>The guest boots again whenever its connection ends.</summary>
+    private async Task RunGuestAsync(SimProcess watcher, Place place)
+    {
+        string node = place.Machine.Node;
+        while (!place.IsStopped)
+        {
+            SimProcess guest = place.Process = world.NewProcess($"vm-{node}");
+            Task<NbdClientDevice> connecting = NbdClient.ConnectAsync(new NbdClientOptions
+            {
+                Endpoint = NbdEndpoint.Unix(node, SimWorld.Uid),
+                Dial = _ => world.Network.Dial(guest, node, node, SimFronts.EndpointPort),
+                ReceiveBufferBytes = 64 << 10,
+                TimeProvider = guest.Time,
+                Threads = guest.Threads,
+            });
+            place.User = null;
+            while (!guest.IsDead && !connecting.IsFaulted && place.User is not { HasFailed: true })
+            {
+                if (place.User is null && connecting.IsCompletedSuccessfully)
+                {
+                    (place.User = new(world, guest, await connecting, (0, ++users))).Start();
+                }
+
+                await watcher.Time.DelayAsync(Step);
+            }
+
+            _ = connecting.Exception;
+            guest.Kill();
+            world.Network.Reset(guest);
+            await watcher.Time.DelayAsync(2 * Step);
+        }
+
+        places.Remove(place);
+    }
+}
