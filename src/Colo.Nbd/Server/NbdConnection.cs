@@ -419,6 +419,11 @@ internal sealed class NbdConnection : INbdClientConnection
                 switch (session.Pump())
                 {
                     case PumpResult.NeedBytes:
+                        if (stream.CanTimeout)
+                        {
+                            stream.ReadTimeout = session.HoldsSharedMemory ? (int)options.SendStall.TotalMilliseconds : Timeout.Infinite;
+                        }
+
                         int received = stream.Read(session.ReceiveSpace.Span);
                         if (received == 0)
                         {

@@ -20,7 +20,9 @@ public sealed record NbdServerOptions
     /// <summary>Prevents the clients of one export from using up <see cref="Connections"/>. Null means no limit.</summary>
     public int? MaxConnectionsPerExport { get; init; }
 
-    /// <summary>The server disconnects a client that reads nothing for this long while replies are waiting.</summary>
+    /// <summary>
+    /// The server disconnects a client that reads nothing for this long while replies are waiting, or stops in the middle of a large write.
+    /// </summary>
     public TimeSpan SendStall { get; init; } = NbdLimits.SendStall;
 
     /// <summary>See <see cref="AdaptivePoll"/>. The default covers the round trip of a replicated write. Zero disables polling.</summary>

@@ -10,7 +10,6 @@ namespace Colo.Nbd.Server;
 /// <remarks>Async socket calls would add a hop through the runtime's epoll thread to every operation.</remarks>
 internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 {
-    private const int Forever = -1;
     private const int UnixSendBufferBytes = 1 << 20;
 
     private readonly Socket socket;
@@ -61,6 +60,10 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
 
     public override bool CanSeek => false;
 
+    public override bool CanTimeout => true;
+
+    public override int ReadTimeout { get; set; } = Timeout.Infinite;
+
     public override long Length => throw new NotSupportedException();
 
     public override long Position
@@ -74,9 +77,9 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
         int received;
         while (!TryReceive(buffer, out received))
         {
-            if (!poll.TryYield())
+            if (!poll.TryYield() && !socket.Poll(TimeSpan.FromMilliseconds(ReadTimeout), SelectMode.SelectRead))
             {
-                socket.Poll(Forever, SelectMode.SelectRead);
+                throw new IOException($"receive: the peer sent nothing for {ReadTimeout / 1000.0:0.#} s in the middle of a request");
             }
         }
 

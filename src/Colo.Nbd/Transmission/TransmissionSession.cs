@@ -100,6 +100,9 @@ internal sealed partial class TransmissionSession
     /// <summary>Never empty after <see cref="PumpResult.NeedBytes"/>.</summary>
     public Memory<byte> ReceiveSpace => window.Space;
 
+    /// <summary>True while a large request is being received. The large requests of other connections may wait for it.</summary>
+    public bool HoldsSharedMemory => admittedBytes > 0;
+
     public void Received(int count) => window.Buffer.Received(count);
 
     /// <summary>While true, <see cref="Pump"/> stops before a request that changes data.</summary>

@@ -219,6 +219,19 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
+    public async Task A_client_that_stops_in_a_large_write_is_disconnected_and_an_idle_one_is_not()
+    {
+        await using NbdServer server = await StartAsync(new() { SendStall = TimeSpan.FromSeconds(1) }, new RecordingDisk(4 << 20));
+        RawClient idle = Open(server, Honest);
+        idle.ReadDisk(0, 2 << 20);
+
+        Open(server, Attacker).Request(NbdCommand.Write, 1, 0, 4 << 20, payload: new byte[512]);
+
+        await Eventually.TrueAsync(() => server.ConnectionCount == 1, "the stalled client is disconnected");
+        idle.ReadDisk(0, 512).Length.ShouldBe(512);
+    }
+
+    [Fact]
     public async Task A_client_with_unread_replies_is_disconnected_when_another_one_connects()
     {
         await using NbdServer server = await StartAsync(new() { SendStall = TimeSpan.FromSeconds(1) }, new RecordingDisk(4 << 20));
@@ -226,6 +239,7 @@ public sealed class LimitTests : IDisposable
         silent.Socket.ReceiveBufferSize = 4096;
         silent.Request(NbdCommand.Read, 1, 0, 1 << 20); // the server's socket takes all of it, the client's does not
         silent.Request(NbdCommand.Read, 2, 0, 512);
+        await Eventually.TrueAsync(() => silent.Socket.Available > 0, "the server has begun to reply");
 
         Open(server, Honest).ReadDisk(0, 4096).Length.ShouldBe(4096);
         silent.Request(NbdCommand.Read, 3, 0, 512);
