@@ -13,9 +13,6 @@ public sealed partial class PrimaryReplica
         /// <summary>Chunks in flight, so that reading, sending and writing overlap.</summary>
         private const int Workers = 4;
 
-        /// <summary>A chunk in more pieces than this is sent whole: small requests cost more than the zeroes between them.</summary>
-        private const int MaxPieces = 16;
-
         /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
         private const int SmallBytes = 64 << 10;
 
@@ -288,9 +285,9 @@ public sealed partial class PrimaryReplica
                 return await CopyPieceAsync(new(range, ExtentKind.Data));
             }
 
+            // Even small holes stay holes. Otherwise the copy could need more space than its source, and never complete.
             List<BlockExtent> pieces = [];
-            BlockStatus status = await local.GetExtentsAsync(range, pieces, MaxPieces + 1);
-            if (status != BlockStatus.Ok || pieces.Count > MaxPieces)
+            if (await local.GetExtentsAsync(range, pieces) != BlockStatus.Ok)
             {
                 pieces = [new(range, ExtentKind.Data)];
             }

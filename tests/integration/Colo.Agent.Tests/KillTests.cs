@@ -43,6 +43,24 @@ public class KillTests
     }
 
     [Fact]
+    public async Task A_resync_keeps_the_small_holes_of_its_source()
+    {
+        const string Uid = "holes";
+        await using AgentPair pair = await AgentPair.StartAsync();
+        pair.CreateRecord(Uid);
+        await pair.B.Client.PrepareAsync(Request(Uid, 1, Role.Secondary));
+        await pair.A.Client.PrepareAsync(Request(Uid, 1, Role.Primary));
+        (await Guest.IoAsync(pair.A.GuestUri(Uid), [.. Enumerable.Range(0, 128).Select(i => $"write {i * 32}k 4k")])).EnsureSuccess();
+
+        await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(Uid, 1), Resync = ResyncMode.Full });
+        await pair.A.Client.StartAsync(new StartRequest { Volume = Ref(Uid, 1), Resync = ResyncMode.Full, Peer = pair.PeerB });
+        await Eventually.TrueAsync(() => pair.Record(Uid).SecondaryState == SecondaryState.InSync, "the resync has ended");
+
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(Uid), pair.B.DiskPath(Uid));
+        (await Tool.BashAsync($"test $(du -k {pair.B.DiskPath(Uid)} | cut -f 1) -le 1024")).ExitCode.ShouldBe(0, "512 KiB were written");
+    }
+
+    [Fact]
     public async Task After_the_primary_is_killed_the_promoted_secondary_has_every_acknowledged_write()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
