@@ -64,7 +64,8 @@ public sealed class VolumeLoop
         }
     }
 
-    /// <summary>Sets the intent of one request and waits for its outcome. Only a forced failover replaces a pending request.</summary>
+    /// <summary>Sets the intent of one request and waits for its outcome.</summary>
+    /// <remarks>A forced failover replaces a pending request. Any failover replaces one whose promotion has not ended.</remarks>
     public async Task<RequestOutcome> AskAsync(
         RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change, CancellationToken token)
     {
@@ -74,7 +75,8 @@ public sealed class VolumeLoop
             // The new time must not renew a request that a killed loop left behind.
             VolumeIntent next = change(volume.Intent.OnlyStarted(lastRecord), Latest.Status!) with { RequestedAt = time.GetUtcNow() };
             bool isForced = verb == RequestVerb.Failover && next.Failover is { AcceptDataLoss: true };
-            if (pending is not null && !isForced)
+            bool isRetry = verb == RequestVerb.Failover && lastRecord?.Term > volume.Intent.Failover?.OfTerm;
+            if (pending is not null && !isForced && !isRetry)
             {
                 return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
@@ -85,7 +87,7 @@ public sealed class VolumeLoop
                 return new RequestOutcome(false, $"the request could not be saved: {fault}");
             }
 
-            pending?.Answer.TrySetResult(new RequestOutcome(false, "a forced failover replaced this request"));
+            pending?.Answer.TrySetResult(new RequestOutcome(false, $"a {(isForced ? "forced" : "later")} failover replaced this request"));
             pending = new Pending(verb, answer);
             volume = volume with { Intent = next };
         }

@@ -65,7 +65,12 @@ public static class VolumePlanner
         bool hasLostCheckpoint = state == VolumeState.Promoting && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint)
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
 
-        // No other copy can take over, so the request means this one. Under the next term it is promoted like after any request.
+        // The former primary is recorded as Stale only because it is newer than the checkpoint. It has every acknowledged write.
+        bool hasBetterCopy = hasLostCheckpoint && primary.MayMissWrites && primary.IsSecondaryOf(record.Term - 1)
+            && secondary is { Answers: true, Role: Role.Primary, MayMissWrites: false, PoolFailingFor: null }
+            && secondary.Term == primary.Term && secondary.State is not (ReplicaState.Faulted or ReplicaState.Absent);
+
+        // Without a better copy, the request means this one. Under the next term it is promoted like after any request.
         bool givesUpCheckpoint = hasLostCheckpoint && diagnosis.Failover is not null
             && input.Intent.Failover is { RecoveryPoint: RecoveryPoint.LatestWrite };
         VolumePlan plan = state switch
@@ -75,12 +80,18 @@ public static class VolumePlanner
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
+            VolumeState.Promoting when givesUpCheckpoint && hasBetterCopy => Act(state, $"{secondary!.Node} takes over again, as requested",
+                new VolumeAction.ReplaceRecord(record, record with { SecondaryState = SecondaryState.InSync }, "it has the latest write")),
             VolumeState.Promoting when givesUpCheckpoint => Act(state, $"{primary.Node} is promoted to its latest write, as requested",
                 new VolumeAction.ReplaceRecord(record, record with { Term = record.Term + 1 }, "failover to the latest write")),
             VolumeState.Promoting when hasLostCheckpoint => Wait(
                 state,
                 $"{primary.Node} no longer holds its last checkpoint. "
-                + $"`{input.FailoverCommand} --recovery-point LatestWrite` serves its current disk", IdleRecheck),
+                + $"`{input.FailoverCommand} --recovery-point LatestWrite` "
+                + (hasBetterCopy ? $"returns to {secondary!.Node}, which has every acknowledged write"
+                    : primary.MayMissWrites ? $"serves its disk, which may lack unflushed writes. First bring {record.Secondary} back"
+                    : "serves its current disk"),
+                IdleRecheck),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 Promotion(input, primary)),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),

@@ -189,6 +189,23 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void The_latest_write_comes_from_the_former_primary_if_the_recorded_one_lost_power_before_its_promotion()
+    {
+        ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new FailoverSpec { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale);
+        ObservedReplica former = Given.Primary() with { State = ReplicaState.Fenced };
+        ObservedReplica rebooted = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
+        VolumeIntent asked = new() { Failover = new FailoverRequest(8, RecoveryPoint.LatestWrite) };
+
+        Given.Plan(record, former, rebooted, spec).Message.ShouldContain("returns to node-a");
+        VolumeRecord next = Given.Plan(record, former, rebooted, spec, asked)
+            .Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
+
+        next.Term.ShouldBe(8);
+        Given.Plan(next, former, rebooted, spec, asked).Actions[^1].ShouldBe(new VolumeAction.PreparePrimary("node-a", 9, MustExist: true));
+    }
+
+    [Fact]
     public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
         VolumeIntent asked = new() { Failover = new FailoverRequest(7, RecoveryPoint.LastCheckpoint) };
