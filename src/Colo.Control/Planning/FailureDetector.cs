@@ -11,6 +11,9 @@ public enum PrimaryHealth
     Dead,
 
     Faulted,
+
+    /// <summary>It lost power before its promotion. The former primary has every write and takes over again, whatever the policy.</summary>
+    Incomplete,
 }
 
 public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Remaining, string Reason);
@@ -35,6 +38,27 @@ public static class FailureDetector
 
     /// <summary>A primary that can reach the record resumes I/O within seconds. This leaves time for a slow API server.</summary>
     public static readonly TimeSpan HeldTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>A copy that may lack unflushed writes is promoted only after the complete copy has been unreachable this long.</summary>
+    public static readonly TimeSpan CompleteCopyTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>Finds a recorded primary that is not promoted yet and may lack writes that the former primary has.</summary>
+    internal static PrimaryVerdict? EvaluatePromotion(
+        VolumeRecord record, ObservedReplica primary, ObservedReplica? former, VolumeInput input)
+    {
+        if (primary is not { Answers: true, Role: Role.Secondary, MayMissWrites: true } || former is not { MayMissWrites: false }
+            || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
+        {
+            return null;
+        }
+
+        string reason = $"{primary.Node} may have lost writes before its promotion";
+        return former is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Faulted or ReplicaState.Absent) }
+                ? new(PrimaryHealth.Incomplete, default, reason)
+            : !former.Answers && former.SilentFor < CompleteCopyTimeout
+                ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - former.SilentFor, $"{reason}, and waits for {former.Node}")
+            : null;
+    }
 
     /// <summary>Finds a primary that reports no fault but does not serve. A stall counts only if a failover can end it.</summary>
     internal static PrimaryVerdict? EvaluateStall(

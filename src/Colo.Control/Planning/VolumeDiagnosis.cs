@@ -39,7 +39,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request, input.FailoverCommand)
             : null;
-        PrimaryVerdict verdict = FailureDetector.EvaluateStall(record, primary, secondary, input)
+        PrimaryVerdict verdict = FailureDetector.EvaluatePromotion(record, primary, secondary, input)
+            ?? FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         VolumeState? urgent =
             DiagnoseTakeover(input.Spec, record, primary, secondary, verdict, switchover, failover) ?? DiagnosePrimary(record, primary);
@@ -76,6 +77,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         {
             PrimaryHealth.Suspect => VolumeState.PrimarySuspect,
             PrimaryHealth.Alive => null,
+            PrimaryHealth.Incomplete => VolumeState.TakingOver,
             _ => FailoverPolicy.Automatic(spec, record, secondary).Verdict == FailoverVerdict.Allowed
                 ? VolumeState.TakingOver
                 : VolumeState.PrimaryLost,

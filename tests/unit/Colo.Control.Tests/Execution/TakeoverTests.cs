@@ -1,5 +1,7 @@
 using Colo.Contracts;
+using Colo.Blocks;
 using Colo.Control;
+using Colo.Nbd.Client;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -103,6 +105,32 @@ public sealed class TakeoverTests
         await volume[primary].StartAsync();
         await volume.UntilAsync(r => volume.Record.Primary == target && IsReady(r), "the other copy serves");
 
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
+    public async Task If_the_target_of_a_manual_failover_loses_power_before_its_promotion_no_unflushed_write_is_lost()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Failover = new() { Policy = FailoverMode.Manual } } };
+        await volume.UntilProtectedAsync();
+        (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(volume.GuestUri());
+        byte[] pattern = [.. Enumerable.Repeat<byte>(0x5a, 1 << 20)];
+        (await guest.WriteAsync(0, new byte[pattern.Length])).ShouldBe(BlockStatus.Ok);
+        volume.RecordChanged = async _ =>
+        {
+            // The former primary is not fenced yet, and the target was flushed before the record changed.
+            volume.RecordChanged = null;
+            (await guest.WriteAsync(0, pattern)).ShouldBe(BlockStatus.Ok);
+            await volume.LosePowerAsync(target);
+        };
+
+        volume.Intent = VolumeIntent.None with { Failover = new FailoverRequest(1, RecoveryPoint.LatestWrite) };
+        await volume.UntilAsync(_ => volume.Intent.Failover is null, "the request is answered");
+
+        volume.Record.Primary.ShouldBe(former);
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 

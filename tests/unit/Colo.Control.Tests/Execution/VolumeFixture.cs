@@ -1,6 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing;
+using Colo.Testing.Disks;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Colo.Control.Tests.Execution;
@@ -12,6 +13,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ForgetfulPool> pools = new(StringComparer.Ordinal);
     private VolumeReconciler reconciler;
 
     private VolumeFixture()
@@ -64,12 +66,17 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public AgentUnderTest this[string node] => agents[node];
 
-    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null)
+    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false)
     {
         VolumeFixture fixture = new() { DeadNodeGrace = deadNodeGrace };
         fixture.reconciler = fixture.NewReconciler();
         string[] names = [.. Enumerable.Range(0, nodes).Select(i => $"node-{(char)('a' + i)}")];
         (string root, string records) = (fixture.directory.Path, fixture.directory.File("records"));
+        foreach (string name in canLosePower ? names : [])
+        {
+            fixture.pools[name] = await ForgetfulPool.CreateAsync(fixture.directory.File(name[^1..]));
+        }
+
         foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records))))
         {
             fixture.agents.Add(agent.Node, agent);
@@ -78,6 +85,15 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
         await Eventually.TrueAsync(() => names.All(n => fixture.Watcher.Describe(n).Answers), "the watcher hears every agent");
         return fixture;
+    }
+
+    /// <summary>The node loses its unflushed writes and restarts.</summary>
+    public async Task LosePowerAsync(string node)
+    {
+        pools[node].LoseDevice();
+        await agents[node].KillAsync();
+        await pools[node].MountAgainAsync();
+        await agents[node].StartAsync();
     }
 
     /// <summary>Discards the reconciler's state, as a change of leader does.</summary>
@@ -159,6 +175,11 @@ internal sealed class VolumeFixture : IAsyncDisposable
         foreach (AgentUnderTest agent in agents.Values)
         {
             await agent.DisposeAsync();
+        }
+
+        foreach (ForgetfulPool pool in pools.Values)
+        {
+            await pool.DisposeAsync();
         }
 
         directory.Dispose();

@@ -205,6 +205,21 @@ public sealed class FailoverTests
         Given.Plan(next, former, rebooted, spec, asked).Actions[^1].ShouldBe(new VolumeAction.PreparePrimary("node-a", 9, MustExist: true));
     }
 
+    [Theory]
+    [InlineData(FailoverMode.Automatic)]
+    [InlineData(FailoverMode.Manual)]
+    public void A_copy_that_lost_power_is_promoted_only_if_the_complete_copy_stays_away(FailoverMode policy)
+    {
+        VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
+        ObservedReplica rebooted = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
+        IReadOnlyList<VolumeAction> Actions(ObservedReplica former) => Given.Plan(record, former, rebooted, Given.Spec(policy)).Actions;
+
+        Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1]
+            .ShouldBe(new VolumeAction.PreparePrimary("node-a", 9, MustExist: true));
+        Actions(Given.Silent("node-a", 29)).ShouldBeEmpty();
+        Actions(Given.Silent("node-a", 30))[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
+    }
+
     [Fact]
     public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
