@@ -5,7 +5,7 @@ using Colo.Blocks;
 namespace Colo.Qcow2;
 
 /// <summary>
-/// Reads all mapping tables once when an image is opened, and rejects what cannot be used: compressed clusters, offsets outside the file,
+/// Reads all mapping tables once when an image is opened, and rejects what cannot be used: zstd compression, offsets outside the file,
 /// tables that share a cluster, data that is mapped onto a table. Later look-ups trust the tables. The cost is one read of every L2
 /// table, 128 MiB for a full disk of 1 TiB.
 /// </summary>
@@ -15,6 +15,7 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
     private const ulong ReservedL2Bits = 0x3f00_0000_0000_01fe;
 
     private readonly Geometry geometry = header.Geometry;
+    private readonly long fileBytes = file.LengthBytes;
     private readonly long fileEnd = header.Geometry.ClustersFor(file.LengthBytes) << header.Geometry.ClusterBits;
 
     private readonly HashSet<long> tables = [];
@@ -64,8 +65,17 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
 
     private void CheckEntry(ulong word, ulong bitmap, long at)
     {
-        Require((word & L2Entry.Compressed) == 0, Qcow2Fault.Unsupported, at,
-            "the image has compressed clusters; `qemu-img convert -O qcow2` without -c writes an image that is supported");
+        if ((word & L2Entry.Compressed) != 0)
+        {
+            Require(file.IsReadOnly, Qcow2Fault.Unsupported, at, "an image with compressed clusters can only be opened read-only");
+            Require(header.UsesDeflate, Qcow2Fault.Unsupported, at, "its clusters are compressed with zstd; only zlib is supported");
+            long descriptor = ~L2Entry.Decode(word, bitmap, geometry.ExtendedL2).FileOffset;
+            Require(CompressedClusters.Locate(geometry, descriptor).OffsetBytes < fileBytes, Qcow2Fault.OutOfFile, at,
+                "a compressed cluster is past the end of the file");
+            AllocatedBytes += geometry.ClusterBytes;
+            return;
+        }
+
         ulong reserved = word & (ReservedL2Bits | (geometry.ExtendedL2 || header.Version == 2 ? 1UL : 0));
         Require(reserved == 0, Qcow2Fault.InvalidField, at, "reserved bits of an L2 entry are set");
         L2Entry entry = L2Entry.Decode(word, bitmap, geometry.ExtendedL2);

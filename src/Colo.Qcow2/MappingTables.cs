@@ -11,13 +11,17 @@ internal enum RunKind
     Hole,
     Zero,
     Data,
+
+    /// <summary>The run lies in one cluster. Its file offset is the cluster's descriptor.</summary>
+    Compressed,
 }
 
 internal readonly record struct MappedRun(RunKind Kind, long FileOffset, long LengthBytes);
 
 /// <summary>
 /// The L2 entry of one cluster. A bit of <paramref name="Data"/> or <paramref name="Zero"/> stands for a grain, never both for the same
-/// one. <paramref name="FileOffset"/> is 0 if the cluster is not allocated in the file.
+/// one. <paramref name="FileOffset"/> is 0 if the cluster is not allocated in the file. For a compressed cluster it is negative: the
+/// complement of the descriptor.
 /// </summary>
 internal readonly record struct L2Entry(long FileOffset, uint Data, uint Zero)
 {
@@ -29,6 +33,11 @@ internal readonly record struct L2Entry(long FileOffset, uint Data, uint Zero)
 
     public static L2Entry Decode(ulong word, ulong bitmap, bool extended)
     {
+        if ((word & Compressed) != 0)
+        {
+            return new(~(long)(word & (Compressed - 1)), uint.MaxValue, 0);
+        }
+
         long offset = (long)(word & OffsetMask);
         uint zero = (uint)(word & 1);
         return extended ? new(offset, (uint)bitmap, (uint)(bitmap >> 32)) : new(offset, offset == 0 ? 0 : 1 - zero, zero);
@@ -69,6 +78,11 @@ internal sealed class MappingTables(IImageFile file, Geometry geometry, ulong[] 
         int index = geometry.EntryIndex(diskOffset);
         L2Entry entry = slice[index];
         long inCluster = geometry.OffsetInCluster(diskOffset);
+        if (entry.FileOffset < 0)
+        {
+            return new(RunKind.Compressed, ~entry.FileOffset, Math.Min(maximumBytes, geometry.ClusterBytes - inCluster));
+        }
+
         int grain = (int)(inCluster >> geometry.GrainBits);
         RunKind kind = KindOf(entry, grain);
         long fileOffset = entry.FileOffset + inCluster;

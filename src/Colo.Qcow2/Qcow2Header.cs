@@ -29,6 +29,8 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
 
     public string? WhyReadOnly { get; private init; }
 
+    public bool UsesDeflate { get; private init; } = true;
+
     public static Qcow2Header Read(IImageFile file)
     {
         byte[] bytes = new byte[HeaderBytes];
@@ -68,6 +70,7 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
 
         return new(geometry, (int)version, (long)diskBytes, (int)l1Entries, (long)(U64(40) & long.MaxValue), BackingName())
         {
+            UsesDeflate = (features & CompressionType) == 0,
             WhyReadOnly =
                 version == 2 ? "it has version 2"
                 : features != ExtendedL2 ? $"it has the incompatible features 0x{features:x} instead of extended L2 entries alone"

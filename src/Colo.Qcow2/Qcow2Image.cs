@@ -85,7 +85,7 @@ public sealed partial class Qcow2Image : IOverlayDevice
 
             ExtentKind kind = run.Kind switch
             {
-                RunKind.Data => ExtentKind.Data,
+                RunKind.Data or RunKind.Compressed => ExtentKind.Data,
                 RunKind.Zero => ExtentKind.Zero,
                 _ => ExtentKind.Hole | ExtentKind.Zero,
             };
@@ -119,6 +119,10 @@ public sealed partial class Qcow2Image : IOverlayDevice
             {
                 case RunKind.Data:
                     status = file.Read(run.FileOffset, destination[..length]);
+                    break;
+                case RunKind.Compressed:
+                    status = CompressedClusters.Read(
+                        file, geometry, run.FileOffset, (int)geometry.OffsetInCluster(offset), destination[..length]);
                     break;
                 case RunKind.NotLoaded:
                     status = Load(offset);

@@ -52,7 +52,7 @@ public class HostileImageTests
         ["data onto the L1 table"] = (Qcow2Fault.Overlap, "onto a table", b => U64(b, L2, L1)),
         ["data onto its own L2 table"] = (Qcow2Fault.Overlap, "onto a table", b => U64(b, L2, L2)),
         ["data without a cluster"] = (Qcow2Fault.InvalidField, "without a cluster", b => U64(b, L2, 0)),
-        ["compressed cluster"] = (Qcow2Fault.Unsupported, "compressed", b => U64(b, L2, (1UL << 62) | (5UL * Cluster))),
+        ["compressed cluster past the end"] = (Qcow2Fault.OutOfFile, "compressed", b => U64(b, L2, (1UL << 62) | (1UL << 40))),
         ["L2 entry with reserved bits"] = (Qcow2Fault.InvalidField, "reserved bits", b => b[L2] |= 0x10),
         ["grain with data and zero"] = (Qcow2Fault.InvalidField, "both allocated and zero", b => b[L2 + 11] |= 1),
         ["refcount block past the file"] = (Qcow2Fault.OutOfFile, "refcount block", b => U64(b, Refcounts + 8, 1UL << 40)),

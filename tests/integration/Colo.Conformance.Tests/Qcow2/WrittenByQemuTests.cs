@@ -70,13 +70,26 @@ public sealed class WrittenByQemuTests : IDisposable
         await ShouldReadAsync(expected);
     }
 
-    [Fact]
-    public async Task Compressed_images_are_refused_by_name()
+    [Theory]
+    [InlineData("cluster_size=64k")]
+    [InlineData("cluster_size=512")]
+    [InlineData("cluster_size=2M")]
+    [InlineData("cluster_size=16k,extended_l2=on")]
+    [InlineData("compat=0.10,cluster_size=4k")]
+    public async Task We_read_compressed_clusters_between_plain_ones(string options)
     {
-        await File.WriteAllBytesAsync(directory.File("plain.raw"), new byte[1 << 20].Select((_, i) => (byte)(i / 4096)).ToArray());
-        await QemuImg.RunAsync("convert", "-c", "-f", "raw", "-O", "qcow2", directory.File("plain.raw"), ImagePath);
+        await CompressAsync(options);
+        await QemuImg.IoAsync(ImagePath, "write -P 0x11 130k 70k", "write -z 512k 128k");
 
-        ShouldReject("compressed");
+        await ShouldReadAsync(await QemuImg.ReadAsync(ImagePath));
+    }
+
+    [Fact]
+    public async Task Clusters_that_are_compressed_with_zstd_are_refused_by_name()
+    {
+        await CompressAsync("compression_type=zstd");
+
+        ShouldReject("zstd");
     }
 
     [Theory]
@@ -92,6 +105,12 @@ public sealed class WrittenByQemuTests : IDisposable
     }
 
     private Task CreateAsync(string options) => QemuImg.RunAsync("create", "-q", "-f", "qcow2", "-o", options, ImagePath, "3000000");
+
+    private async Task CompressAsync(string options)
+    {
+        await File.WriteAllBytesAsync(directory.File("plain.raw"), ImageServer.Content(3_000_320));
+        await QemuImg.RunAsync("convert", "-c", "-f", "raw", "-O", "qcow2", "-o", options, directory.File("plain.raw"), ImagePath);
+    }
 
     private async Task ShouldReadAsync(byte[] expected)
     {
