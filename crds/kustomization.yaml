@@ -1,2 +1,3 @@
 resources:
+  - colo.dev_imagesources.yaml
   - colo.dev_replicatedvolumes.yaml

@@ -23,7 +23,7 @@ render() {
 }
 
 main() {
-  cp crds/colo.dev_replicatedvolumes.yaml "$root/$chart/files/crds/"
+  cp crds/colo.dev_*.yaml "$root/$chart/files/crds/"
   render serviceaccounts.yaml rbac/serviceaccounts.yaml
   render rbac-operator.yaml rbac/operator.yaml --set tls.mode=certManager
   render rbac-agent.yaml rbac/agent.yaml --set tls.mode=certManager

@@ -71,6 +71,10 @@ agent:
     # false: a guest can open a disk on the nodes of its two replicas.
     # true: on any node. Every agent, and the sockets' group on every node, can then read and write each volume that no pod uses.
     anyNode: false
+  # The servers from which an agent may fill a volume (docs/filling.md). Tenants choose the address, and the agent is in the host network.
+  source:
+    deny: []                      # networks such as 10.0.0.0/8. Loopback, link-local and multicast addresses are always included
+    allow: []                     # exceptions. The ports of the agents are never allowed
   logFormat: json                 # json | text
   extraArgs: []                   # see colo-agent --help
   priorityClassName: system-node-critical

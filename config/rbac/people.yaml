@@ -13,7 +13,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes]
+    resources: [replicatedvolumes, imagesources]
     verbs: [get, list, watch]
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes/status]
@@ -33,5 +33,5 @@ metadata:
 rules:
   # Users cannot write the status, because it holds the record that names the primary.
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes]
+    resources: [replicatedvolumes, imagesources]
     verbs: [create, update, patch, delete]

@@ -30,4 +30,4 @@ spec:
   verify:                         # compares both replicas while the guest runs, and repairs differences
     interval: 168h                # 0s: only on request
     maxBytesPerSecond: 67108864   # read from each replica; 0: no limit
-  source: {}                      # not supported by this version: the volume is empty
+  source: {}                      # empty, or one of url, nbd, volume and pvc (docs/filling.md)

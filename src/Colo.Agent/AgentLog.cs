@@ -77,6 +77,12 @@ internal static partial class AgentLog
     [LoggerMessage(1471, LogLevel.Warning, "volume {Volume}: a guest is disconnected: {Reason}")]
     public static partial void GuestDisconnected(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1480, LogLevel.Information, "volume {Volume}: the source is copied")]
+    public static partial void Filled(this ILogger log, string volume);
+
+    [LoggerMessage(1481, LogLevel.Warning, "volume {Volume}: the fill is interrupted and will be retried. {Reason}")]
+    public static partial void FillInterrupted(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);
 

@@ -41,7 +41,7 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A verify compares the two replicas while the guest runs. It copies blocks that differ from the primary.</summary>
     public VerifySpec Verify { get; init; } = new();
 
-    /// <summary>Initial content of a new volume.</summary>
+    /// <summary>Initial content of a new volume. The volume is not Ready until both replicas hold it.</summary>
     public SourceSpec Source { get; init; } = new();
 
     /// <summary>The recovery point with its default. A mode that saves VM state returns to the disk of that state.</summary>
@@ -187,15 +187,30 @@ public sealed record VerifySpec
 
 public sealed record SourceSpec
 {
-    /// <summary>HTTP URL of an image to copy.</summary>
-    [Text(2048, MinLength = 1)]
+    /// <summary>URL of a raw or qcow2 image. The agent recognizes the format by its content.</summary>
+    [Text(2048, MinLength = 1, Pattern = "^https?://[!-~]+$", Allowed = "an http:// or https:// URL", ForNewVolumes = true)]
     public string? Url { get; init; }
 
-    /// <summary>URI of an NBD export to copy.</summary>
-    [Text(2048, MinLength = 1)]
+    /// <summary>URI of an NBD export. Nothing may write to it until the volume is filled.</summary>
+    [Text(2048, MinLength = 1, Pattern = "^nbd://[!->@-~]+$", Allowed = "nbd://HOST[:PORT][/EXPORT]", ForNewVolumes = true)]
     public string? Nbd { get; init; }
 
-    /// <summary>Name of a PersistentVolumeClaim in the same namespace to copy.</summary>
-    [Text(253, MinLength = 1)]
+    /// <summary>Checksum of the file at the URL, or of the whole NBD export.</summary>
+    [Text(135, Pattern = "^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$", Allowed = "sha256:HEX or sha512:HEX, in lower case")]
+    public string? Checksum { get; init; }
+
+    /// <summary>Name of a ReplicatedVolume in the same namespace. The copy waits while that volume is in use.</summary>
+    [Text(63, Pattern = VolumeRules.NamePattern, Allowed = "the name of a volume in the same namespace")]
+    public string? Volume { get; init; }
+
+    /// <summary>Name of a PersistentVolumeClaim of this driver in the same namespace. The copy waits while a pod uses it.</summary>
+    [Text(253, Pattern = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", Allowed = "the name of a claim in the same namespace", ForNewVolumes = true)]
     public string? Pvc { get; init; }
+
+    [JsonIgnore]
+    public bool IsEmpty => (Url ?? Nbd ?? Volume ?? Pvc) is null;
+
+    /// <summary>Stands for these settings in the record.</summary>
+    [JsonIgnore]
+    public string Id => VolumeFill.IdOf(Url, Nbd, Checksum, Volume, Pvc);
 }

@@ -56,6 +56,9 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public string? RecordContent { get; init; }
 
+    /// <summary>State of the copy from spec.source. Absent if the volume started empty.</summary>
+    public VolumeFill? RecordFill { get; init; }
+
     /// <summary>The nodes that may use the volume as a block device. Absent if there are none.</summary>
     public IReadOnlyList<VolumeConsumer>? Consumers { get; init; }
 
@@ -79,6 +82,9 @@ public sealed record ReplicatedVolumeStatus
 
     /// <summary>Usage of the secondary's checkpoint buffer.</summary>
     public BufferStatus? Buffer { get; init; }
+
+    /// <summary>Progress of the copy from spec.source. Absent once the volume is filled.</summary>
+    public FillStatus? Fill { get; init; }
 
     /// <summary>Progress of the running resync.</summary>
     public ResyncStatus? Resync { get; init; }
@@ -193,6 +199,21 @@ public sealed record BufferStatus
 
     /// <summary>Maximum size of the buffer.</summary>
     public ByteQuantity Limit { get; init; }
+}
+
+public sealed record FillStatus
+{
+    /// <summary>The current step.</summary>
+    public FillStep Step { get; init; }
+
+    /// <summary>Progress of this step from 0 to 100. It stays 0 if the server does not name the image's size.</summary>
+    public double Percent { get; init; }
+
+    /// <summary>Amount of data that this step has processed.</summary>
+    public ByteQuantity Done { get; init; }
+
+    /// <summary>The reason why the fill waits or has failed, and what to do.</summary>
+    public string Message { get; init; } = "";
 }
 
 public sealed record ResyncStatus

@@ -56,12 +56,13 @@ public static partial class VolumeRules
             "must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint",
             s => s.Mode == VolumeMode.HighAvailability || s.Checkpoint.Interval is not { } interval || interval > default(Duration)),
         new("source",
-            "!has(self.source.url) && !has(self.source.nbd) && !has(self.source.pvc)",
-            "is not supported by this version: leave it out, and copy the image into the new volume through its NBD endpoint",
-            s => s.Source is { Url: null, Nbd: null, Pvc: null })
-        {
-            ForNewVolumes = true,
-        },
+            "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1",
+            "must have at most one of url, nbd, volume and pvc",
+            s => new[] { s.Source.Url, s.Source.Nbd, s.Source.Volume, s.Source.Pvc }.Count(value => value is not null) <= 1),
+        new("source.checksum",
+            "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)",
+            "needs source.url or source.nbd",
+            s => s.Source.Checksum is null || (s.Source.Url ?? s.Source.Nbd) is not null),
     ];
 
     /// <summary>
@@ -78,14 +79,35 @@ public static partial class VolumeRules
         "cannot be set below the size of the disk, nor be changed while the disk is being created",
         (old, now) => now.Size.Bytes >= old.Size.Bytes);
 
+    /// <summary>The C# check applies only if <see cref="MayChangeSource"/> is false.</summary>
+    public static VolumeChangeRule SourceChange { get; } = new(
+        "source",
+        "self.spec.source == oldSelf.spec.source || !has(oldSelf.status) || !has(oldSelf.status.recordRevision)"
+            + " || (has(oldSelf.status.recordFill)"
+            + " ? has(oldSelf.status.recordFill.state) && oldSelf.status.recordFill.state != 'Complete'"
+            + " : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc))",
+        "cannot be changed after the volume was filled or has started empty",
+        (old, now) => now.Source == old.Source);
+
     public static IReadOnlyList<VolumeChangeRule> Changes { get; } =
     [
         SizeChange,
+        SourceChange,
         .. SpecField.All.Where(f => f.IsImmutable).Select(f =>
             new VolumeChangeRule(f.Path, Cel.Unchanged(f), "cannot be changed", (old, now) => Equals(f.ValueIn(old), f.ValueIn(now)))),
         new("mode", "oldSelf.spec.mode != 'Colo' || self.spec.mode == 'Colo'", "cannot be changed back from Colo",
             (old, now) => old.Mode != VolumeMode.Colo || now.Mode == VolumeMode.Colo),
     ];
+
+    /// <summary>A source that never had an effect may be removed.</summary>
+    public static bool MayChangeSource(VolumeRecord? record, SourceSpec wanted) =>
+        record is null or { AwaitsFill: true } || (record.Fill is null && wanted.IsEmpty);
+
+    /// <summary>Describes the first rule that a source breaks, or returns null.</summary>
+    public static string? Broken(SourceSpec source) =>
+        All.FirstOrDefault(r => !r.Holds(new() { Size = new(GrainBytes), Source = source })) is { } rule
+            ? $"{rule.Path} {rule.Message}"
+            : null;
 
     public static bool IsName(string name) => Label().IsMatch(name);
 

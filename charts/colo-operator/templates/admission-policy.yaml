@@ -32,7 +32,7 @@ spec:
       expression: >-
         (variables.before.filter(f, !(f in variables.after) || variables.after[f] != variables.before[f])
         + variables.after.filter(f, !(f in variables.before)))
-        .filter(f, f != 'secondaryState' && f != 'recordRevision' && f != 'recordContent' && !(f == 'initialized' && f in variables.after && variables.after[f] == true))
+        .filter(f, f != 'secondaryState' && f != 'recordRevision' && f != 'recordContent' && f != 'recordFill' && !(f == 'initialized' && f in variables.after && variables.after[f] == true))
   validations:
     - expression: variables.node != ''
       reason: Forbidden
@@ -45,7 +45,7 @@ spec:
     - expression: variables.changed.size() == 0
       reason: Forbidden
       messageExpression: >-
-        'an agent may change secondaryState, recordRevision and recordContent only, not ' + variables.changed.map(f, string(f)).join(', ')
+        'an agent may change secondaryState, recordRevision, recordContent and recordFill only, not ' + variables.changed.map(f, string(f)).join(', ')
     - expression: >-
         has(variables.before.recordRevision) && has(variables.after.recordRevision)
         && variables.after.recordRevision == variables.before.recordRevision + 1
@@ -55,6 +55,16 @@ spec:
     - expression: "!has(variables.after.recordContent) || size(variables.after.recordContent) <= 84"
       reason: Forbidden
       message: recordContent has at most 84 characters
+    # The source's UID lets this agent read that volume. A fill that began again would overwrite a guest's data.
+    - expression: >-
+        !has(variables.before.recordFill) ? !has(variables.after.recordFill) : has(variables.after.recordFill)
+        && (variables.after.recordFill == variables.before.recordFill
+        || (variables.before.recordFill.state == 'Pending' && variables.after.recordFill.state in ['Pending', 'Copied']
+        && variables.after.recordFill.source == variables.before.recordFill.source
+        && variables.after.recordFill.sourceUid == variables.before.recordFill.sourceUid
+        && size(variables.after.recordFill.version) <= 32))
+      reason: Forbidden
+      message: an agent may change only the progress of a pending fill
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

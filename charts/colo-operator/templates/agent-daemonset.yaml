@@ -80,6 +80,12 @@ spec:
             - --guest-tls={{ .Values.agent.guestTcp.tls }}
             {{- end }}
             - --metrics-listen={{ .Values.agent.listenAddress }}:{{ .Values.agent.ports.metrics }}
+            {{- with .Values.agent.source.deny }}
+            - --source-deny={{ join "," . }}
+            {{- end }}
+            {{- with .Values.agent.source.allow }}
+            - --source-allow={{ join "," . }}
+            {{- end }}
             - --log-format={{ .Values.agent.logFormat }}
             {{- if include "colo-operator.hasTls" . }}
             {{- if include "colo-operator.signsAgents" . }}

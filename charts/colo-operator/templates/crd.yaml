@@ -3,4 +3,6 @@
 {{- /* Edit the CRD as text, because a round trip through YAML would write the largest numbers as floats. */}}
 {{- $keep := "metadata:\n  annotations:\n    helm.sh/resource-policy: keep\n" }}
 {{- regexReplaceAllLiteral "(?m)^metadata:\n" $crd $keep }}
+---
+{{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_imagesources.yaml") $keep }}
 {{- end }}

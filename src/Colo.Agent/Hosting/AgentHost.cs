@@ -118,6 +118,7 @@ public static class AgentHost
         builder.Services.AddSingleton<GuestEndpoints>();
         builder.Services.AddSingleton<FrontReports>();
         builder.Services.AddSingleton<IVolumeFronts, VolumeFronts>();
+        builder.Services.AddSingleton<FillablePrimaries>().AddSingleton<SourceAddresses>().AddSingleton<VolumeFiller>();
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());

@@ -12,7 +12,9 @@ public sealed partial class AgentOptions
     private const int MaxPoolNameLength = 63;
 
     public IEnumerable<string> Faults() =>
-        [.. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults(), .. Csi.Faults()];
+    [
+        .. NameFaults(), .. DirectoryFaults(), .. ListenerFaults(), .. GuestFaults(), .. Tls.Faults(), .. Csi.Faults(), .. Source.Faults(),
+    ];
 
     private IEnumerable<string> NameFaults()
     {

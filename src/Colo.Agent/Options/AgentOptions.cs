@@ -80,6 +80,9 @@ public sealed partial class AgentOptions : IProgramOptions
     [OptionGroup("csi-")]
     public CsiOptions Csi { get; init; } = new();
 
+    [OptionGroup("source-")]
+    public SourceOptions Source { get; init; } = new();
+
     [OptionGroup]
     public LimitOptions Limits { get; init; } = new();
 

@@ -8,6 +8,7 @@ namespace Colo.Agent.Service;
 
 public sealed class AgentService(
     IReplicaRegistry replicas,
+    VolumeFiller filler,
     PrepareParser parser,
     StatusBroadcaster broadcaster,
     NodeReport node,
@@ -75,6 +76,13 @@ public sealed class AgentService(
 
     public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => HandleAsync(context, () =>
         replicas.StartVerifyAsync(PrepareParser.ParseRef(request.Volume), PrepareParser.ParseVerifyId(request), request.MaxBytesPerSecond));
+
+    public override Task<FillReply> Fill(FillRequest request, ServerCallContext context) => HandleAsync(context, () =>
+    {
+        request.Volume = PrepareParser.ParseRef(request.Volume);
+        filler.Start(request);
+        return Task.FromResult(new FillReply());
+    });
 
     public override Task<ReleaseReply> Release(ReleaseRequest request, ServerCallContext context) => HandleAsync(context, async () =>
     {

@@ -16,6 +16,7 @@ public sealed class AgentEnvironment(
     ConsumerGates consumers,
     GuestEndpoints guests,
     PeerClients clients,
+    FillablePrimaries fillable,
     RecordStores records,
     BoundAddresses addresses,
     BufferMemory memory,
@@ -57,19 +58,30 @@ public sealed class AgentEnvironment(
 
     public void TlsFailed(PeerSpec peer, string reason) => clients.TlsFailed(peer, reason);
 
-    public async Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk)
+    public Task<IGuestExport> ServeAsync(ReplicaSpec spec, IBlockDevice disk) => ServeVmDiskAsync(spec, disk, awaitsFill: () => false);
+
+    public Task<IGuestExport> ServeSecondaryAsync(ReplicaMetadata metadata, IReplicaFiles files, IBlockDevice disk)
     {
-        await guests.OpenAsync(spec);
-        NbdExport export = new(spec.Uid, disk) { Description = "the secondary VM's view" };
-        string socket = ReplicaFiles.SocketOf(options, spec.Uid, spec.Role);
-        return new GuestExport(export, await listeners.ServeUnixAsync(socket, new NbdExportTable(export), CancellationToken.None), time);
+        // This replica may have been the primary during the fill.
+        FillablePrimary.DeleteDownloads(Path.GetDirectoryName(files.Disk)!, except: null);
+        return ServeVmDiskAsync(metadata.Current.Spec, disk, () => metadata.Known is { Fill: FillState.Pending });
     }
 
     public async Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary)
     {
         await guests.OpenAsync(primary.Spec);
         ConsumerGate gate = new(primary, primary.Replica, NodeName, time) { AdmitsGuestsOfAllNodes = options.ServesAllVolumes };
+        FillablePrimary fills = fillable.Add(primary, gate, primary.Directory);
         consumers.Add(gate);
-        return new PrimaryExport(gate, consumers, guests, time);
+        return new PrimaryExport(gate, consumers, guests, time) { Fills = fills };
+    }
+
+    private async Task<IGuestExport> ServeVmDiskAsync(ReplicaSpec spec, IBlockDevice disk, Func<bool> awaitsFill)
+    {
+        await guests.OpenAsync(spec);
+        NbdExport export = new(spec.Uid, disk) { Description = "the secondary VM's view" };
+        string socket = ReplicaFiles.SocketOf(options, spec.Uid, spec.Role);
+        FilledExports exports = new(new NbdExportTable(export), awaitsFill);
+        return new GuestExport(export, await listeners.ServeUnixAsync(socket, exports, CancellationToken.None), time);
     }
 }

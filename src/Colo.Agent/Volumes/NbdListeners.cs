@@ -15,6 +15,7 @@ public sealed class NbdListeners(
     PeerNames peers,
     ReplicationExports replication,
     ConsumerGates consumers,
+    FillablePrimaries fillable,
     BoundAddresses bound,
     ILogger<NbdServer> log) : IAsyncDisposable
 {
@@ -65,7 +66,7 @@ public sealed class NbdListeners(
                 Handshakes = handshakes,
                 Connections = connections,
             },
-            consumers.Beside(replication),
+            consumers.Beside(fillable.Beside(replication)),
             log);
         await replicationServer.StartAsync(token);
         bound.Replication = address.UnixPath is null

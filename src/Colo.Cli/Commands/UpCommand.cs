@@ -8,8 +8,6 @@ namespace Colo.Cli.Commands;
 
 internal static class UpCommand
 {
-    private static readonly string[] Nodes = ["node-a", "node-b"];
-
     public static Command Create()
     {
         Option<string[]> files = new("--file", "-f")
@@ -55,7 +53,18 @@ internal static class UpCommand
         }
 
         IReadOnlyList<VolumeReport>? ready = await new VolumeWaiter(layout, Console.Error).UntilAsync(
-            null, status => status.Phase == VolumePhase.Protected && Unapplied(status, UnappliedSpec.Growing) is null, timeout, token);
+            null,
+            status => (status.Phase == VolumePhase.Protected && Unapplied(status, UnappliedSpec.Growing) is null)
+                || status.Fill?.Step == FillStep.Failed,
+            timeout,
+            token);
+        if (ready?.Select(r => r.Volume).FirstOrDefault(v => v.Status!.Fill is not null) is { } unfilled)
+        {
+            throw new CommandException(ExitCode.Failed,
+                $"{unfilled.Metadata.Name} cannot be filled. {Printable.Of(unfilled.Status!.Fill!.Message)}{Environment.NewLine}"
+                + "It is retried in the background. After a correction of spec.source, run this command again");
+        }
+
         if (ready is null)
         {
             ControlReply? last = await new ControlClient(layout).TryAskAsync(new ControlRequest("status"), token);
@@ -152,7 +161,7 @@ internal static class UpCommand
         }
 
         HashSet<int> taken = [];
-        IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. Nodes.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
+        IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];
         foreach (ReplicatedVolume volume in asked)
         {
@@ -172,7 +181,8 @@ internal static class UpCommand
                 reached = reached with { Size = new(Math.Max(old.FirstSize.Value.Bytes, GrownBytes(layout, old))) };
             }
 
-            if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(reached, volume.Spec)) is { } broken)
+            if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(reached, volume.Spec)
+                && !(r == VolumeRules.SourceChange && MayChangeSource(layout, old.Uid, volume.Spec.Source))) is { } broken)
             {
                 throw new CommandException(ExitCode.Usage, $"{volume.Metadata.Name}: spec.{broken.Path} {broken.Message}");
             }
@@ -194,11 +204,14 @@ internal static class UpCommand
     private static VolumeCondition? Unapplied(ReplicatedVolumeStatus status, string reason) =>
         status.Conditions.FirstOrDefault(c => c.Type == ConditionType.SpecApplied && c.Reason == reason);
 
+    private static bool MayChangeSource(LocalLayout layout, string uid, SourceSpec wanted) =>
+        VolumeRules.MayChangeSource(new VolumeRecordFile(layout.Records, uid) { DamagedCountsAsLost = true }.Read(), wanted);
+
     private static void Check(ReplicatedVolume volume)
     {
         try
         {
-            Placement.Choose(volume.Spec.Placement, Nodes);
+            Placement.Choose(volume.Spec.Placement, LocalState.NodeNames);
         }
         catch (PlacementException e)
         {

@@ -36,6 +36,9 @@ public sealed class AgentProcess
             "--grpc-listen", "unix:" + layout.AgentSocket(agent.Node),
             "--replication-listen", "unix:" + layout.ReplicationSocket(agent.Node),
             "--metrics-listen", $"127.0.0.1:{agent.MetricsPort}",
+
+            // The user owns this machine, and may serve images on it.
+            "--source-allow", "127.0.0.0/8,::1/128",
         ];
         foreach (string peer in state.Nodes.Where(node => node != agent.Node))
         {

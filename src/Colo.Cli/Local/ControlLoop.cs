@@ -66,7 +66,10 @@ public sealed class ControlLoop : IDisposable
     {
         foreach (LocalVolume volume in state.Volumes.Where(v => !loops.ContainsKey(v.Name)))
         {
-            VolumeLoop loop = new(layout, volume, polled, intent => SaveIntent(volume.Name, intent), time, log);
+            VolumeLoop loop = new(layout, volume, polled, intent => SaveIntent(volume.Name, intent), time, log)
+            {
+                Source = state.SourceOf(volume.Manifest),
+            };
             loops.Add(volume.Name, loop);
             running.Add(loop.RunAsync(token));
         }

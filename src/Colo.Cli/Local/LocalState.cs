@@ -21,9 +21,21 @@ public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIn
 /// <summary>The content of state.json. It is replaced atomically and survives a power cut.</summary>
 public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<LocalVolume> Volumes, bool RestartAgents)
 {
+    public static IReadOnlyList<string> NodeNames { get; } = ["node-a", "node-b"];
+
     public IEnumerable<string> Nodes => Agents.Select(a => a.Node);
 
     public IEnumerable<string> Pools => Volumes.Select(v => v.Manifest.Spec.StoragePool).Append("default").Distinct(StringComparer.Ordinal);
+
+    public SourceVolume? SourceOf(ReplicatedVolume copy) => copy.Spec.Source switch
+    {
+        { Pvc: not null } => SourceVolume.Missing("There are no claims without Kubernetes. Use spec.source.volume."),
+        { Volume: { } name } => Volumes.FirstOrDefault(v => v.Name == name && v.Manifest.Metadata.Namespace == copy.Metadata.Namespace)
+            is { } found
+            ? new(copy.Metadata.Namespace, name, found.Uid)
+            : SourceVolume.Missing($"The source volume {name} does not exist. Add its manifest, or name another source."),
+        _ => null,
+    };
 
     public static LocalState? Load(LocalLayout layout)
     {

@@ -39,6 +39,9 @@ public sealed class VolumeLoop
 
     public string Name => volume.Name;
 
+    /// <summary>The volume that spec.source names, if any.</summary>
+    public SourceVolume? Source { get; init; }
+
     public VolumeEvents Events { get; }
 
     public ReplicatedVolume Latest { get; private set; }
@@ -100,7 +103,7 @@ public sealed class VolumeLoop
     internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
         RetrySave();
-        ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name) };
+        ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name), SourceVolume = Source };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
         request = request with { Intent = DropExpired(request.Intent, seen.Record) };
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);

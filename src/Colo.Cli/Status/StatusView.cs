@@ -25,6 +25,13 @@ public static class StatusView
             Section(console, "Consumers", Consumers(status));
         }
 
+        if (status.Fill is { } fill)
+        {
+            Section(console, "Fill", fill.Step is FillStep.Downloading or FillStep.Copying or FillStep.Verifying
+                ? Bar(fill.Percent / 100, $"{fill.Step}, {fill.Done.ToDisplayString()} done", warnAbove: 2)
+                : SafeText.Of($"{fill.Step}. {fill.Message}", new Style(fill.Step == FillStep.Failed ? Color.Red : Color.Yellow)));
+        }
+
         Section(console, "Checkpoint", Checkpoint(volume.Spec, status, now));
         if (status.Buffer is { } buffer)
         {
@@ -178,7 +185,8 @@ public static class StatusView
     {
         if (status.Endpoint is not { } endpoint)
         {
-            return SafeText.Of("none: no primary serves", new Style(Color.Yellow));
+            string reason = status.Fill is null ? "no primary serves" : "the volume is not filled yet";
+            return SafeText.Of($"none: {reason}", new Style(Color.Yellow));
         }
 
         (string Name, string? Address)[] endpoints =

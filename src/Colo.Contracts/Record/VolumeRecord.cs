@@ -110,6 +110,14 @@ public sealed record VolumeRecord
     /// <summary>The nodes that may use the volume through a front, oldest grant first. Only the control plane changes them.</summary>
     public IReadOnlyList<VolumeConsumer> Consumers { get; init => field = new ConsumerList(value); }
 
+    /// <summary>Null if the volume started empty.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public VolumeFill? Fill { get; init; }
+
+    /// <summary>No guest or consumer may use the disk yet.</summary>
+    [JsonIgnore]
+    public bool AwaitsFill => Fill is { State: not FillState.Complete };
+
     /// <summary>
     /// A primary must not be created empty. Older versions do not write <see cref="Initialized"/>, but a second term or a secondary that
     /// was in sync implies it.
@@ -139,6 +147,7 @@ public sealed record VolumeRecord
             RollbackTerm = isForced || point == RecoveryPoint.LastCheckpoint ? Term + 1 : RollbackTerm,
             Content = isForced ? "" : Content,
             Consumers = isForced || point == RecoveryPoint.LastCheckpoint ? [] : Consumers,
+            Fill = isForced || point == RecoveryPoint.LastCheckpoint ? Fill?.Restarted() : Fill,
         };
 
     /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
@@ -146,6 +155,7 @@ public sealed record VolumeRecord
         new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes)
         {
             RollbackTerm = RollbackTerm,
+            Fill = Fill,
         };
 
     private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)

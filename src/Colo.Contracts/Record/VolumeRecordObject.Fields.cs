@@ -16,12 +16,13 @@ public sealed partial class VolumeRecordObject
     private const string Content = "recordContent";
     private const string Consumers = "consumers";
     private const string MinSizeBytes = "minSizeBytes";
+    private const string Fill = "recordFill";
 
     /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
     public static IReadOnlySet<string> FieldNames { get; } =
         new HashSet<string>
         {
-            Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes, RollbackTerm,
+            Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes, RollbackTerm, Fill,
         };
 
     /// <summary>
@@ -43,6 +44,7 @@ public sealed partial class VolumeRecordObject
                 status.MinSizeBytes ?? 0)
             {
                 RollbackTerm = status.RecordRollbackTerm ?? 0,
+                Fill = status.RecordFill,
             };
         }
         catch (ArgumentException)
@@ -77,6 +79,7 @@ public sealed partial class VolumeRecordObject
                 Member(status, MinSizeBytes)?.GetInt64() ?? 0)
             {
                 RollbackTerm = Member(status, RollbackTerm)?.GetInt64() ?? 0,
+                Fill = Member(status, Fill)?.Deserialize<VolumeFill>(VolumeDocument.JsonOptions),
             };
         }
         catch (ArgumentException) when (DamagedCountsAsLost)
@@ -84,7 +87,7 @@ public sealed partial class VolumeRecordObject
             // The values are impossible. An unknown state or type throws another exception, because it may be from a newer version.
             return null;
         }
-        catch (Exception e) when (e is ArgumentException or InvalidOperationException or FormatException)
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException or FormatException or JsonException)
         {
             throw new InvalidDataException($"{Location}: its status holds an invalid record: {e.Message}", e);
         }
@@ -105,6 +108,7 @@ public sealed partial class VolumeRecordObject
             [Revision] = record.Revision,
             [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
             [MinSizeBytes] = record.MinSizeBytes == 0 ? null : record.MinSizeBytes,
+            [Fill] = JsonSerializer.SerializeToNode(record.Fill, VolumeDocument.JsonOptions),
         };
         if (record.RecordId.Length > 0)
         {

@@ -37,6 +37,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.FindReplica find => await FindReplicaAsync(find, token),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, token),
+                VolumeAction.Fill fill => await FillAsync(fill, token),
                 VolumeAction.CheckCandidate check => await CheckAsync(check, seen, token),
                 VolumeAction.Promote promote => await PromoteAsync(promote, token),
                 VolumeAction.HoldWrites hold => await HoldAsync(hold, token),
@@ -70,6 +71,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeAction.FindReplica a => a.Node,
         VolumeAction.Checkpoint a => a.Node,
         VolumeAction.Verify a => a.Node,
+        VolumeAction.Fill a => a.Node,
         VolumeAction.CheckCandidate a => a.Node,
         VolumeAction.Promote a => a.Node,
         VolumeAction.HoldWrites a => a.Node,
@@ -226,6 +228,30 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VerifyRequest request = new() { Volume = Ref(action.Term), Id = action.Id, MaxBytesPerSecond = Spec.Verify.MaxBytesPerSecond };
         await Client(action.Node).VerifyAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} compares its disk with the secondary's");
+    }
+
+    private async Task<ActionOutcome> FillAsync(VolumeAction.Fill action, CancellationToken token)
+    {
+        FillRequest request = new()
+        {
+            Volume = Ref(action.Term),
+            Source = Spec.Source.Id,
+            Url = Spec.Source.Url ?? "",
+            Nbd = Spec.Source.Nbd ?? "",
+            Checksum = Spec.Source.Checksum ?? "",
+            SourceUid = action.Volume?.Uid ?? "",
+            SourceNamespace = action.Volume?.Namespace ?? "",
+            SourceName = action.Volume?.Name ?? "",
+        };
+        try
+        {
+            await Client(action.Node).FillAsync(request, Options(token));
+            return ActionOutcome.Success($"{action.Node} fills the volume");
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
+        {
+            return ActionOutcome.Failure($"the agent of {action.Node} is too old to fill a volume. Upgrade it");
+        }
     }
 
     private async Task<ActionOutcome> CheckAsync(VolumeAction.CheckCandidate action, VolumeObservation seen, CancellationToken token)

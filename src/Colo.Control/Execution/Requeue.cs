@@ -24,6 +24,7 @@ internal static class Requeue
             delay = due;
         }
 
+        delay = plan.Fill is not null && delay > Progress ? Progress : delay;
         return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
     }
 

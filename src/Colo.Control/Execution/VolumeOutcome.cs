@@ -14,6 +14,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.Pods"/>
     public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 
+    /// <inheritdoc cref="VolumeInput.SourceVolume"/>
+    public SourceVolume? SourceVolume { get; init; }
+
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }
@@ -49,6 +52,7 @@ public sealed record ReconcileDecision(
         null => new("RecordUnreadable", Seen.RecordFault!, Failed: true),
         { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost or VolumeState.PrimaryLost or VolumeState.Syncing } =>
             new(Plan.State.ToString(), ""),
+        { Fill: { } fill, IsInSync: true } => new(fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message),
         _ => new(Plan.State.ToString(), Plan.Message),
     };
 

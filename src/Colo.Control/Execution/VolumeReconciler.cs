@@ -113,6 +113,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             HighestRevision = observer.HighestRevision,
             Fronts = seen.Fronts,
             Pods = request.Pods,
+            SourceVolume = request.SourceVolume,
             Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,

@@ -21,7 +21,8 @@ public static class VolumeStatusBuilder
             WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             Size = input.DiskSize,
             Replicas = [.. input.Nodes.Select(view => Replica(view, record, seen))],
-            Endpoint = Endpoint(primary, secondary, guestSocket),
+            Endpoint = plan.Fill is null ? Endpoint(primary, secondary, guestSocket) : null,
+            Fill = plan.Fill,
             Checkpoint = primary is null ? null : Checkpoint(primary, secondary),
             Buffer = secondary is { BufferLimitBytes: > 0 }
                 ? new BufferStatus { Used = new(secondary.BufferedBytes), Limit = new(secondary.BufferLimitBytes) }

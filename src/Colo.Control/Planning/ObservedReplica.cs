@@ -77,6 +77,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
+    /// <summary>What the replica has stored about the volume's fill. It outlives a lost record.</summary>
+    public FillState Fill { get; init; }
+
+    /// <summary>Primary: the running fill.</summary>
+    public FillReport? FillReport { get; init; }
+
     public bool CannotRepair { get; init; }
 
     public bool RejectsSecondary { get; init; }
@@ -166,6 +172,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         Checkpoints = status.CheckpointSequence,
         CheckpointWanted = status.CheckpointWanted,
         MayMissWrites = status.MayMissWrites,
+        Fill = status.FillState,
+        FillReport = status.Fill,
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,
         HoldsOlder = status.HoldsOlder,

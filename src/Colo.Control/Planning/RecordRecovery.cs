@@ -116,7 +116,11 @@ internal static class RecordRecovery
     /// <summary>The newest copy. If the user has named nodes, only their copies count.</summary>
     private static ObservedReplica? ForcedChoice(VolumeInput input, ObservedReplica[] primaries, ObservedReplica[] replicas)
     {
-        bool IsWanted(ObservedReplica replica) => input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node);
+        bool isFilled = FillPlanner.Recovered(input) is { State: FillState.Complete };
+        bool IsWanted(ObservedReplica replica) =>
+            (input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node))
+            && !(isFilled && replica.Fill == FillState.Pending);
+
         return primaries is [var only] && IsWanted(only)
             ? only
             : Newest(replicas.Where(r => r.State != ReplicaState.Faulted && IsWanted(r)));
@@ -225,6 +229,7 @@ internal static class RecordRecovery
             Revision = newest + 1,
             Consumers = recovered.Consumers,
             MinSizeBytes = MinSizeBytes(input, rebuilt),
+            Fill = FillPlanner.Recovered(input),
 
             // A term that began in a lost record may have discarded writes.
             RollbackTerm = !isForced && input.KnownRecord is { } known && known.Term == term ? known.RollbackTerm : term,

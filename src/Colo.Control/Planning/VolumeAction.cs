@@ -52,6 +52,9 @@ public abstract record VolumeAction
     /// <summary>Starts a verify, or applies the spec's rate limit to the running one. An empty ID lets the agent choose one.</summary>
     public sealed record Verify(string Node, long Term, string Id = "", bool IsRequested = false) : VolumeAction;
 
+    /// <summary>Starts to copy spec.source into the disk. The record already names that source.</summary>
+    public sealed record Fill(string Node, long Term, SourceVolume? Volume) : VolumeAction;
+
     /// <summary>Checks that the candidate can serve as primary now. If the check fails, the record stays unchanged.</summary>
     /// <param name="Term">The term that the candidate would serve under.</param>
     /// <param name="AcceptDataLoss">

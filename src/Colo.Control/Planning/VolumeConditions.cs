@@ -32,7 +32,7 @@ public static class VolumeConditions
     {
         ObservedReplica? primary = input.Record is { } record ? input.Replica(record.Primary) : null;
         bool serves = primary is { Answers: true, Serves: true } && primary.IsPrimaryOf(input.Record!.Term);
-        bool ready = serves && !primary!.Suspended;
+        bool ready = plan.Fill is null && serves && !primary!.Suspended;
         bool protectedNow = plan.Phase == VolumePhase.Protected;
         bool degraded = plan.Phase is VolumePhase.Degraded or VolumePhase.Faulted;
         bool resyncing = plan.State == VolumeState.Syncing;
@@ -40,14 +40,16 @@ public static class VolumeConditions
         ObservedReplica? full =
             input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
         string reason = plan.State.ToString();
+        string? filling = plan.Fill is null || !serves ? null : plan.Fill.Step == FillStep.Failed ? "FillFailed" : "Filling";
         UnappliedSpec? unapplied = plan.Unapplied;
         return
         [
             ready ? Condition(ConditionType.Ready, true, "PrimaryServes", $"{primary!.Node} serves the guest")
+                : filling is not null ? Condition(ConditionType.Ready, false, filling, plan.Message)
                 : serves ? Condition(
                     ConditionType.Ready, false, "WritesHeld", $"{primary!.Node} holds the guest's writes: {primary.SuspendedReason}")
                 : Condition(ConditionType.Ready, false, reason, plan.Message),
-            Condition(ConditionType.Protected, protectedNow, protectedNow ? "InSync" : reason, plan.Message),
+            Condition(ConditionType.Protected, protectedNow, protectedNow ? "InSync" : filling ?? reason, plan.Message),
             Condition(ConditionType.Degraded, degraded, degraded ? reason : "AsExpected", degraded ? plan.Message : ""),
             Condition(ConditionType.Resyncing, resyncing, resyncing ? "CopyRuns" : "NoCopy", resyncing ? plan.Message : ""),
             Condition(ConditionType.FailoverInProgress, failingOver, failingOver ? reason : "None", failingOver ? plan.Message : ""),

@@ -46,6 +46,9 @@ public sealed record VolumeInput(
     /// <summary>Recent results by node. See <see cref="ConsumerPlan.PodsToCheck"/>.</summary>
     public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 
+    /// <summary>Needed only while the volume is filled from another volume or claim.</summary>
+    public SourceVolume? SourceVolume { get; init; }
+
     public Stalls Stalls { get; init; }
 
     public VerifyStatus? Verify { get; init; }

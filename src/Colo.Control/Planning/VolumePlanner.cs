@@ -17,7 +17,7 @@ public static class VolumePlanner
         }
 
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
-        VolumePlan plan = PlanReplicas(input);
+        VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input));
         string users = string.Join(" and ", consumers.Consumers.Select(c => c.Node));
         return plan with
         {
@@ -191,9 +191,12 @@ public static class VolumePlanner
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
             // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
+            VolumeRecord first = new(input.Uid, 1, primary, secondary, SecondaryState.Syncing)
+            {
+                Fill = input.Spec.Source.IsEmpty ? null : new(),
+            };
             return Act(VolumeState.Unrecorded, $"{primary} becomes primary, {secondary} secondary",
-                new VolumeAction.CreateRecord(
-                    new VolumeRecord(input.Uid, 1, primary, secondary, SecondaryState.Syncing))) with { Phase = VolumePhase.Pending };
+                new VolumeAction.CreateRecord(first)) with { Phase = VolumePhase.Pending };
         }
         catch (PlacementException e)
         {

@@ -58,6 +58,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>Null: no resync was requested, or another operation has priority.</summary>
     public RebuildProgress? Rebuild { get; init; }
 
+    /// <summary>Not null while the volume waits for its initial content.</summary>
+    public FillStatus? Fill { get; init; }
+
     public DeletionProgress? Deletion { get; init; }
 
     public ConsumerPlan Consumers { get; init; } = ConsumerPlan.None;

@@ -33,7 +33,6 @@ internal static class SchemaBuilder
         }
 
         root.At("spec").With((Validations, VolumeRules.All.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
-        root.At("spec.source").With(("maxProperties", 1));
 
         // A CEL rule reads the size, so it needs a bound. Every quantity fits.
         root.At("status.size").With(("maxLength", 32));

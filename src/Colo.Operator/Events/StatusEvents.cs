@@ -35,6 +35,16 @@ public static class StatusEvents
 
     private static IEnumerable<VolumeEvent> Provisioning(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
+        if (now.Fill is { Step: FillStep.Failed } failed && failed.Message != before.Fill?.Message)
+        {
+            yield return new(EventReason.FillFailed, failed.Message, IsWarning: true);
+        }
+
+        if (before.Fill is not null && now.Fill is null && Holds(now, ConditionType.Ready))
+        {
+            yield return new(EventReason.Filled, "both replicas hold the content of spec.source");
+        }
+
         if (before.Phase is VolumePhase.Pending or VolumePhase.Provisioning && !Holds(before, ConditionType.Ready)
             && Holds(now, ConditionType.Ready)
             && now.Term == 1)

@@ -7,6 +7,8 @@ public static class EventReason
 {
     public const string Provisioned = "Provisioned";
     public const string Grown = "Grown";
+    public const string Filled = "Filled";
+    public const string FillFailed = "FillFailed";
     public const string Protected = "Protected";
     public const string Degraded = "Degraded";
     public const string CheckpointFailed = "CheckpointFailed";

@@ -104,6 +104,7 @@ public static class OperatorHost
         services.AddSingleton<EventReporter>();
         services.AddSingleton<UnreachableAgents>();
         services.AddSingleton<PodChecker>();
+        services.AddSingleton<DataSources>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
     }

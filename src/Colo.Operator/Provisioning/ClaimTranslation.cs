@@ -30,7 +30,9 @@ internal static class ClaimTranslation
 
     /// <summary>Returns the kind of the data source if a volume populator must handle it, such as one of CDI.</summary>
     public static string? PopulatorKindOf(ClaimSpec claim) =>
-        claim.DataSourceRef is { ApiGroup: not (null or "" or "snapshot.storage.k8s.io") } source ? source.Kind : null;
+        claim.DataSourceRef is { ApiGroup: not (null or "" or "snapshot.storage.k8s.io") } source && !DataSources.IsImage(source)
+            ? source.Kind
+            : null;
 
     /// <exception cref="Grpc.Core.RpcException">The driver can never fulfil the claim with this class.</exception>
     public static VolumeOrder ToOrder(Resource<Claim> claim, V1StorageClass storageClass)
@@ -89,8 +91,7 @@ internal static class ClaimTranslation
     }
 
     private static string? WhyUnsupported(ClaimSpec claim, V1StorageClass storageClass) =>
-        claim.DataSource is not null || claim.DataSourceRef is not null ? VolumeOrder.NoDataSource
-        : claim.VolumeAttributesClassName.Length > 0 ? VolumeOrder.NoAttributesClass
+        claim.VolumeAttributesClassName.Length > 0 ? VolumeOrder.NoAttributesClass
         : claim.Selector is { ValueKind: JsonValueKind.Object } ? "A claim with a selector only binds to an existing PersistentVolume. "
             + "To get a new volume, create the claim again without spec.selector."
         : storageClass.AllowedTopologies is { Count: > 0 } ? "allowedTopologies is not supported, because every node can use a volume. "
@@ -98,7 +99,7 @@ internal static class ClaimTranslation
         : null;
 
     /// <summary>Null for a block volume. The kubelet applies fsGroup only if it knows that there is a filesystem.</summary>
-    private static string? FilesystemOf(ClaimSpec claim, V1StorageClass storageClass) =>
+    public static string? FilesystemOf(ClaimSpec claim, V1StorageClass storageClass) =>
         claim.VolumeMode == "Block" ? null
         : storageClass.ParametersOrEmpty().TryGetValue(ClassParameters.FilesystemType, out string? type) && type.Length > 0 ? type
         : VolumeCapabilities.Ext4;

@@ -24,7 +24,7 @@ internal static class ClassParameters
     private static readonly Dictionary<string, string> Reserved = new(StringComparer.Ordinal)
     {
         ["size"] = "each claim requests its own size",
-        ["source"] = "the volume of a claim starts empty",
+        ["source"] = "each claim names its own dataSource",
         ["placement.primaryNode"] = "the primary follows the pod",
         ["placement.secondaryNode"] = "the operator chooses the secondary's node",
         ["mode"] = KeepsEveryWrite,

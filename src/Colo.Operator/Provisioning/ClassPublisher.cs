@@ -102,7 +102,7 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
         {
             ["claimPropertySets"] = new JsonArray(
                 PropertySet("ReadWriteMany", "Block"), PropertySet("ReadWriteOnce", "Block"), PropertySet("ReadWriteOnce", "Filesystem")),
-            ["cloneStrategy"] = (string?)profile.Value["spec"]?["cloneStrategy"] ?? "copy",
+            ["cloneStrategy"] = (string?)profile.Value["spec"]?["cloneStrategy"] ?? "csi-clone",
         };
         JsonObject patch = new() { ["metadata"] = new JsonObject { ["resourceVersion"] = profile.ResourceVersion }, ["spec"] = spec };
         await profiles.MergePatchAsync(key, patch, null, token);

@@ -17,7 +17,7 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
     private static readonly TimeSpan CachePollInterval = TimeSpan.FromMilliseconds(100);
 
     private static readonly RpcType[] Capabilities =
-        [RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume];
+        [RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.CloneVolume, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume];
 
     private readonly ConcurrentDictionary<string, bool> busyVolumes = new(StringComparer.Ordinal);
 
@@ -35,7 +35,11 @@ internal sealed class ControllerService(DriverVolumes volumes, TimeProvider time
         {
             Resource<ReplicatedVolume> volume = await volumes.EnsureAsync(order, label: null, context.CancellationToken);
             await WaitUntilUsableAsync(volume, context.CancellationToken);
-            return new CreateVolumeResponse { Volume = new() { VolumeId = order.Name, CapacityBytes = volume.Value.Spec.Size.Bytes } };
+            long capacity = volume.Value.Spec.Size.Bytes;
+            return new CreateVolumeResponse
+            {
+                Volume = new() { VolumeId = order.Name, CapacityBytes = capacity, ContentSource = request.VolumeContentSource },
+            };
         });
     }
 

@@ -64,6 +64,7 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
     {
         if (await FindAsync(order.Name, token) is not { } volume)
         {
+            await RequireSourceAsync(order, token);
             RequireRoom(order);
             return await volumes.CreateAsync(options.Namespace, ToDocument(order, label), token);
         }
@@ -175,6 +176,24 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
         // The API server rejects a change of the UID, so the patch cannot reach a successor with the same name.
         (patch["metadata"] ??= new JsonObject())["uid"] = volume.Uid;
         return volumes.MergePatchAsync(volume.Key, patch, null, token);
+    }
+
+    private async Task RequireSourceAsync(VolumeOrder order, CancellationToken token)
+    {
+        if (order.Spec.Source.Volume is not { } name)
+        {
+            return;
+        }
+
+        if (await FindAsync(name, token) is not { IsBeingDeleted: false } source)
+        {
+            throw CsiError.Of(StatusCode.NotFound, $"The source volume {KeyOf(name)} does not exist. Name another source.");
+        }
+
+        if (source.Value.Spec.Size is var size && size.Bytes > order.Spec.Size.Bytes)
+        {
+            throw CsiError.Of(StatusCode.OutOfRange, $"The source has {size}. Create the claim again with at least that size.");
+        }
     }
 
     private bool IsKnown(string node) => Nodes.Any(n => n.Name == node);

@@ -16,8 +16,8 @@ namespace Colo.Operator.Provisioning;
 /// data, and can be deleted with its claim. A retained volume cannot be mistaken for it.
 /// </remarks>
 internal sealed class Provisioner(
-    IKubernetes api, StorageWatch watch, DriverVolumes volumes, EventRecorder events, OperatorOptions options, TimeProvider time)
-    : IReconciler
+    IKubernetes api, StorageWatch watch, DriverVolumes volumes, DataSources sources, EventRecorder events, OperatorOptions options,
+    TimeProvider time) : IReconciler
 {
     public const string ProvisioningLabel = "colo.dev/provisioning";
 
@@ -100,8 +100,16 @@ internal sealed class Provisioner(
             return CheckEarly(claim, storageClass);
         }
 
-        VolumeOrder order = ClaimTranslation.ToOrder(claim, storageClass);
+        VolumeOrder order = ClaimTranslation.ToOrder(claim, storageClass).From(await SourceOfAsync(claim, storageClass, token));
         Resource<ReplicatedVolume> volume = await volumes.EnsureAsync(order, ProvisioningLabel, token);
+        if (volume.Value.Status?.Fill is { } fill)
+        {
+            ReportFill(claim, fill);
+
+            // A change of the ImageSource causes no notification.
+            return ReconcileResult.After(RoomRecheck);
+        }
+
         if (!DriverVolumes.IsUsable(volume.Value))
         {
             if (time.GetUtcNow() - volume.Value.Metadata.CreationTimestamp > SlowAfter)
@@ -125,6 +133,48 @@ internal sealed class Provisioner(
         }
 
         return ReconcileResult.Done;
+    }
+
+    /// <summary>An existing volume keeps its source, except that it follows a corrected ImageSource until it is filled.</summary>
+    private async Task<SourceSpec> SourceOfAsync(Resource<Claim> claim, V1StorageClass storageClass, CancellationToken token)
+    {
+        string? filesystem = ClaimTranslation.FilesystemOf(claim.Value.Spec, storageClass);
+        if (claim.Value.Spec.Source is null || await volumes.FindAsync(ClaimTranslation.VolumeNameOf(claim), token) is not { } volume)
+        {
+            return await sources.OfClaimAsync(claim, filesystem, token);
+        }
+
+        if (!DataSources.IsImage(claim.Value.Spec.Source) || volume.Value.Status?.RecordFill?.State != FillState.Pending)
+        {
+            return volume.Value.Spec.Source;
+        }
+
+        SourceSpec image = await sources.OfClaimAsync(claim, filesystem, token);
+        if (image != volume.Value.Spec.Source)
+        {
+            JsonObject source = new() { ["url"] = image.Url, ["nbd"] = image.Nbd, ["checksum"] = image.Checksum };
+            await volumes.PatchAsync(volume, new() { ["spec"] = new JsonObject { ["source"] = source } }, token);
+        }
+
+        return image;
+    }
+
+    private void ReportFill(Resource<Claim> claim, FillStatus fill)
+    {
+        if (fill.Step == FillStep.Failed)
+        {
+            Report(claim, EventType.Warning, "ProvisioningFailed", $"The volume cannot be filled. {fill.Message}");
+        }
+        else if (fill.Message.Length > 0)
+        {
+            Report(claim, EventType.Warning, "Provisioning", fill.Message);
+        }
+        else
+        {
+            Report(claim, EventType.Normal, "Provisioning",
+                "The volume is being filled. To see the progress, run: "
+                + $"kubectl colo status -n {options.Namespace} {ClaimTranslation.VolumeNameOf(claim)}");
+        }
     }
 
     /// <summary>

@@ -27,6 +27,9 @@ internal static class StorageResources
     public static ResourceType<V1CSIStorageCapacity> Capacities { get; } =
         new("storage.k8s.io", "v1", "csistoragecapacities") { Kind = "CSIStorageCapacity" };
 
+    public static ResourceType<ImageSource> ImageSources { get; } =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, "imagesources", JsonSerializerOptions.Web) { Kind = "ImageSource" };
+
     public static ResourceType<JsonObject> StorageProfiles { get; } = new("cdi.kubevirt.io", "v1beta1", "storageprofiles");
 
     public static string? Annotation(this V1ObjectMeta metadata, string name) =>
@@ -80,9 +83,14 @@ internal sealed record ClaimSpec
     public ClaimSource? DataSource { get; init; }
 
     public ClaimSource? DataSourceRef { get; init; }
+
+    public ClaimSource? Source => DataSourceRef ?? DataSource;
 }
 
-internal sealed record ClaimSource(string? ApiGroup, string Kind);
+internal sealed record ClaimSource(string? ApiGroup, string Kind, string Name, string? Namespace);
+
+/// <summary>An image that claims name in dataSourceRef. Its spec has the fields url, nbd and checksum of a volume's source.</summary>
+internal sealed record ImageSource(SourceSpec? Spec);
 
 internal sealed record ClaimResources(ClaimQuantity? Requests, ClaimQuantity? Limits);
 

@@ -16,8 +16,7 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     /// <summary>A smaller ext4 filesystem would consist mostly of its journal.</summary>
     public const long MinBytes = 16 << 20;
 
-    public const string NoDataSource = "This version cannot fill a volume from a snapshot or another volume. "
-        + "Create the claim again without dataSource, and copy the data with a pod.";
+    public const string NoSnapshot = "Snapshots are not supported. Create the claim again with another claim or an ImageSource as source.";
 
     public const string NoAttributesClass =
         "A VolumeAttributesClass is not supported. Create the claim again without volumeAttributesClassName.";
@@ -38,7 +37,7 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     {
         string? fault = request.Name.Length == 0 ? "The name of the volume is missing."
             : request.VolumeCapabilities.Count == 0 ? "The volume capabilities are missing."
-            : request.VolumeContentSource is not null ? NoDataSource
+            : request.VolumeContentSource is { Volume: null } ? NoSnapshot
             : request.MutableParameters.Count > 0 ? NoAttributesClass
             : WhyUnsupported(request.VolumeCapabilities);
         if (fault is not null)
@@ -56,7 +55,11 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
             && request.Parameters.TryGetValue(ClassParameters.ClaimName, out string? claimName)
             ? new ObjectKey(claimNamespace, claimName)
             : null;
-        return new(ToVolumeName(request.Name), ClassParameters.ToSpec(request.Parameters, size), limitBytes, node, claim)
+        ReplicatedVolumeSpec spec = ClassParameters.ToSpec(request.Parameters, size) with
+        {
+            Source = new() { Volume = request.VolumeContentSource?.Volume?.VolumeId },
+        };
+        return new(ToVolumeName(request.Name), spec, limitBytes, node, claim)
         {
             RequiredBytes = range.RequiredBytes,
         };
@@ -80,9 +83,12 @@ internal sealed record VolumeOrder(string Name, ReplicatedVolumeSpec Spec, long 
     public static string? WhyUnsupported(IEnumerable<VolumeCapability> capabilities) =>
         capabilities.Select(VolumeCapabilities.WhyUnsupported).FirstOrDefault(reason => reason is not null);
 
+    public VolumeOrder From(SourceSpec source) => this with { Spec = Spec with { Source = source } };
+
     /// <summary>Returns null if an existing volume with this spec fulfils the request.</summary>
     public string? WhyUnfulfilledBy(ReplicatedVolumeSpec existing) =>
         existing.Size.Bytes < RequiredBytes || existing.Size.Bytes > LimitBytes ? $"it has the size {existing.Size}"
+        : existing.Source != Spec.Source ? "it has another source"
         : ClassParameters.FirstDifference(existing, Spec) is { } parameter ? $"it has another value of {parameter}"
         : null;
 

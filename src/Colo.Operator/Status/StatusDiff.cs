@@ -23,6 +23,7 @@ public static class StatusDiff
         Resync = status.Resync is { } resync
             ? new ResyncStatus { Percent = Math.Floor(resync.Percent / ProgressStep) }
             : null,
+        Fill = status.Fill is { } fill ? fill with { Percent = Math.Floor(fill.Percent / ProgressStep), Done = default } : null,
         Verify = status.Verify is { } verify
             ? verify with
             {
@@ -40,6 +41,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        RecordFill = null,
         Consumers = null,
         MinSizeBytes = null,
         LastUpdateTime = null,
@@ -58,6 +60,7 @@ public static class StatusDiff
         RecordId = null,
         Initialized = null,
         RecordContent = null,
+        RecordFill = null,
         Consumers = null,
         MinSizeBytes = null,
         LastUpdateTime = null,

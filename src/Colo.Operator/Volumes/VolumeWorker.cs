@@ -3,6 +3,7 @@ using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Consumers;
+using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
@@ -20,6 +21,7 @@ internal sealed class VolumeWorker(
     EventReporter reporter,
     UnreachableAgents unreachable,
     PodChecker pods,
+    DataSources sources,
     WorkerLimit limit) : IReconciler
 {
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(50);
@@ -52,7 +54,11 @@ internal sealed class VolumeWorker(
         // 1. Observe.
         VolumeRecord? cached = VolumeRecordObject.FromCache(session.Uid, session.Volume.Value.Status);
         VolumeRequests requests = requestHandler.Read(session, cached);
-        ReconcileRequest request = ToRequest(session.Volume, requests) with { Pods = pods.Results(session.PodChecks) };
+        ReconcileRequest request = ToRequest(session.Volume, requests) with
+        {
+            Pods = pods.Results(session.PodChecks),
+            SourceVolume = await sources.OfVolumeAsync(session.Volume, token),
+        };
         session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);
 

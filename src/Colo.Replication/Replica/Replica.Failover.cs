@@ -20,7 +20,7 @@ public sealed partial class Replica
         RequireTerm(term, mayRaise: true);
         await CheckBuffersAsync(recoveryPoint);
         string? refusal = PromotionRefusal(recoveryPoint, acceptDataLoss)
-            ?? (acceptDataLoss ? EmptyCopyRefusal : await OlderCopyRefusalAsync(token));
+            ?? (acceptDataLoss ? EmptyCopyRefusal ?? await HalfFilledRefusalAsync(token) : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
@@ -135,6 +135,13 @@ public sealed partial class Replica
         lineage is { Record: { Current.IsNone: true, History.Count: 0 } }
         && metadata.Known is { IsAcceptedByUser: false, Spec.PlainExportName.Length: 0 }
             ? "this copy was never filled. To use it anyway, write the volume's UID into the file accept-disk and restart the agent"
+            : null;
+
+    private async Task<string?> HalfFilledRefusalAsync(CancellationToken token) =>
+        metadata.Current.Fill == FillState.Pending
+        && await RecordCheck.ReadAsync(RecordsOf(metadata.Current.Spec), token) is { Fill.State: FillState.Complete }
+        && metadata.Current.Fill == FillState.Pending
+            ? "this copy may hold only a part of spec.source, and no write of a guest. Create the volume again instead"
             : null;
 
     private async Task<string?> OlderCopyRefusalAsync(CancellationToken token)

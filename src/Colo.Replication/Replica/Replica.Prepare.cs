@@ -51,7 +51,7 @@ public sealed partial class Replica
 
             // The caller may not know the size of an existing replica. Only the record changes it.
             long sizeBytes = Math.Max(WantedBytes(record), metadata.Known is null ? spec.SizeBytes : 0);
-            created = await PrepareLockedAsync(spec with { SizeBytes = sizeBytes }, mustExist ? CreatePolicy.MustExist : policy);
+            created = await PrepareLockedAsync(spec with { SizeBytes = sizeBytes }, mustExist ? CreatePolicy.MustExist : policy, record);
             await records.StoreRevisionAsync(record);
         }
     }
@@ -60,7 +60,7 @@ public sealed partial class Replica
     /// <param name="refusal">If not null, the replica is not opened and reports this fault.</param>
     public Task AdoptAsync(string? refusal = null) => SerialAsync(() => AdoptLockedAsync(refusal));
 
-    private async Task<bool> PrepareLockedAsync(ReplicaSpec spec, CreatePolicy policy)
+    private async Task<bool> PrepareLockedAsync(ReplicaSpec spec, CreatePolicy policy, VolumeRecord? record)
     {
         if (metadata.Known is not { } known)
         {
@@ -69,7 +69,7 @@ public sealed partial class Replica
                 throw NoReplica();
             }
 
-            await CreateAsync(spec);
+            await CreateAsync(spec, record is { AwaitsFill: true } ? FillState.Pending : record?.Fill?.State ?? default);
             return true;
         }
 
@@ -99,7 +99,7 @@ public sealed partial class Replica
     }
 
     /// <summary>Creates and opens a new replica. After a failure its files are deleted, unless the record already refers to them.</summary>
-    private async Task CreateAsync(ReplicaSpec spec)
+    private async Task CreateAsync(ReplicaSpec spec, FillState fill)
     {
         if (files.HasDisk)
         {
@@ -118,6 +118,7 @@ public sealed partial class Replica
                 HighestTerm = spec.Term,
                 Generation = environment.NewLife(),
                 Clean = true,
+                Fill = fill,
             });
             await OpenAsync("created");
         }

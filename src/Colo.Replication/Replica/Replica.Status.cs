@@ -24,6 +24,7 @@ public sealed partial class Replica
             status.Generation = known.Generation;
             primary?.Fill(status);
             secondary?.Fill(status);
+            status.FillState = known.Fill;
             status.RecordId = known.RecordId;
             status.RecordRevision = Math.Max(status.RecordRevision, known.RecordRevision);
             status.HighestTerm = known.HighestTerm;

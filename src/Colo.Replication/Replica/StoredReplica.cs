@@ -32,6 +32,12 @@ public sealed record StoredReplica
     /// <summary>The record says, or may say, that a guest has written here.</summary>
     public bool MayHoldData { get; init; }
 
+    /// <summary>
+    /// Pending if the volume was still being filled when this replica was created. It then admits no guest until it has stored Complete.
+    /// So a copy with a guest's writes is never filled again, even if the record is lost.
+    /// </summary>
+    public FillState Fill { get; init; }
+
     public bool Started { get; init; }
 
     /// <summary>Stop ended replication in this term. A restart must not resume it.</summary>

@@ -67,7 +67,7 @@ public sealed class CommandLineTests
     }
 
     [Fact]
-    public async Task A_source_is_refused_because_the_volume_would_be_empty()
+    public async Task A_file_is_refused_as_a_source()
     {
         using TempDirectory directory = new();
         string manifest = directory.File("v.yaml");
@@ -75,12 +75,12 @@ public sealed class CommandLineTests
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
             metadata: {name: disk}
-            spec: {size: 64Mi, source: {url: "http://images/debian.raw"}}
+            spec: {size: 64Mi, source: {url: "file:///debian.raw"}}
             """);
 
         ToolResult result = await LocalInstallation.ColoctlAsync("local", "up", "-f", manifest, "--dir", directory.File("s"));
 
         result.ExitCode.ShouldBe(2);
-        result.Error.ShouldContain("spec.source: is not supported by this version: leave it out");
+        result.Error.ShouldContain("spec.source.url: must be an http:// or https:// URL");
     }
 }

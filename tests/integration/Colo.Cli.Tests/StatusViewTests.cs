@@ -16,11 +16,13 @@ public sealed class StatusViewTests
         {
             Resync =
                 new ResyncStatus { Percent = 42, BytesRemaining = ByteQuantity.FromMebibytes(120), EstimatedFinish = Now.AddSeconds(65) },
+            Fill = new() { Step = FillStep.Copying, Percent = 12, Done = ByteQuantity.FromMebibytes(300) },
             Errors = [new VolumeError { Node = "node-a", Number = 2, Name = "ForwardFailed", Message = "connection reset" }],
             Consumers = [new("node-c", 7, ConsumerAccess.Exclusive)],
             WaitingConsumers = [new() { Node = "node-d", Message = "the volume is in use" }],
         }));
 
+        text.ShouldContain("12.0 %  Copying, 300 MiB done");
         text.ShouldContain("42.0 %  120 MiB left, 1m5s to go");
         text.ShouldContain("node-c:  Exclusive, token 7, over the network");
         text.ShouldContain("node-d:  the volume is in use");

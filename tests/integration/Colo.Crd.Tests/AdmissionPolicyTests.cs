@@ -70,11 +70,11 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
     [InlineData("node-c", "{'secondaryState': 'Stale', 'recordRevision': 8}", "the agent of node-c cannot write")]
     [InlineData(
         "node-a", "{'currentSecondary': 'node-c', 'recordRevision': 8}",
-        "an agent may change secondaryState, recordRevision and recordContent only, not currentSecondary")]
+        "an agent may change secondaryState, recordRevision, recordContent and recordFill only, not currentSecondary")]
     [InlineData("node-a", "{'currentPrimary': 'node-c', 'recordRevision': 8}", "not currentPrimary")]
     [InlineData(
         "node-a", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'recordRevision': 8}",
-        "an agent may change secondaryState, recordRevision and recordContent only")]
+        "an agent may change secondaryState, recordRevision, recordContent and recordFill only")]
     [InlineData("node-a", "{'term': 6, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': 4, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': null, 'recordRevision': 8}", "not term")]
@@ -89,7 +89,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         "node-a",
         "{'recordContent': '8:aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffgggggggggghhhhhhhhhhiiiii', 'recordRevision': 8}",
         "recordContent has at most 84 characters")]
-    [InlineData("node-a", "null", "an agent may change secondaryState, recordRevision and recordContent only")]
+    [InlineData("node-a", "null", "an agent may change secondaryState, recordRevision, recordContent and recordFill only")]
     [InlineData(null, "{'secondaryState': 'Stale', 'recordRevision': 8}", "the token of this agent does not name its node")]
     public async Task An_agents_write_that_changes_more_than_the_state_of_its_own_secondary_is_refused(
         string? node, string status, string says)
@@ -106,6 +106,32 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
 
         ((int)answer.Code).ShouldBe(403, answer.Body.ToJsonString());
         answer.Body["message"]!.GetValue<string>().ShouldContain(says);
+    }
+
+    [Fact]
+    public async Task An_agent_changes_only_the_progress_of_a_pending_fill()
+    {
+        (string space, string uid) = await NewVolumeAsync();
+        using Writer control = new(crd, space, uid, null);
+        using Writer a = new(crd, space, uid, "node-a");
+        (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.Syncing, recordId: "r1"), None)).Done
+            .ShouldBeTrue();
+        VolumeFill fill = new() { Source = "s", SourceUid = "mine" };
+        async Task RefusedAsync(VolumeFill? next) =>
+            (await Should.ThrowAsync<IOException>(() => a.ChangeAsync(r => r with { Fill = next }))).Message
+                .ShouldContain("only the progress of a pending fill");
+
+        await RefusedAsync(fill);
+        await control.ChangeAsync(r => r with { Fill = fill });
+        await RefusedAsync(null);
+        await RefusedAsync(fill with { SourceUid = "theirs" });
+        await RefusedAsync(fill with { Version = new('v', 33) });
+        await RefusedAsync(fill with { State = FillState.Complete });
+        await a.ChangeAsync(r => r with { Fill = fill with { Version = VolumeFill.IdOf("v"), Bytes = 1L << 40 } });
+        await a.ChangeAsync(r => r with { Fill = fill with { State = FillState.Copied } });
+        await control.ChangeAsync(r => r with { Fill = fill with { State = FillState.Complete } });
+        await RefusedAsync(fill);
+        await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.Stale });
     }
 
     [Fact]

@@ -56,6 +56,9 @@ public abstract class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': '1Gi', 'verify': {'interval': 'weekly'}}", "spec.verify.interval: Invalid value: \"weekly\"")]
     [InlineData("{'size': '1Gi', 'verify': {'maxBytesPerSecond': -1}}", "spec.verify.maxBytesPerSecond: Invalid value: -1")]
     [InlineData("{'size': '1Gi', 'source': {'url': 'http://a/b', 'pvc': 'old'}}", "spec.source: ")]
+    [InlineData("{'size': '1Gi', 'source': {'url': 'file:///etc/passwd'}}", "spec.source.url: Invalid value")]
+    [InlineData("{'size': '1Gi', 'source': {'nbd': 'nbd+unix:///?socket=/run/a'}}", "spec.source.nbd: Invalid value")]
+    [InlineData("{'size': '1Gi', 'source': {'volume': 'other/disk'}}", "spec.source.volume: Invalid value")]
     [InlineData("{'size': '1Gi', 'source': {'url': ''}}", "spec.source.url: Invalid value: \"\"")]
     public async Task The_schema_refuses_it_and_names_the_field(string spec, string says)
     {
@@ -125,8 +128,8 @@ public abstract class InvalidManifestTests(CrdFixture crd)
         { "{'size': '1Gi', 'verify': {'interval': '59s'}}", "verify.interval" },
         { "{'size': '1Gi', 'mode': 'Colo', 'failover': {'recoveryPoint': 'LatestWrite'}}", "failover.recoveryPoint" },
         { "{'size': '1Gi', 'mode': 'MicroCheckpoint', 'checkpoint': {'interval': '0'}}", "checkpoint.interval" },
-        { "{'size': '1Gi', 'source': {'url': 'http://a/b'}}", "source" },
-        { "{'size': '1Gi', 'source': {'pvc': 'old'}}", "source" },
+        { "{'size': '1Gi', 'source': {'url': 'http://a/b', 'volume': 'old'}}", "source" },
+        { "{'size': '1Gi', 'source': {'pvc': 'old', 'checksum': 'sha256:" + new string('0', 64) + "'}}", "source.checksum" },
     };
 
     private static ReplicatedVolumeSpec Spec(string json) =>

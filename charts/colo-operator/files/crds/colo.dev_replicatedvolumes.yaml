@@ -252,26 +252,37 @@ spec:
                     default: 67108864
                 default: {}
               source:
-                description: "Initial content of a new volume. This field is not supported by this version: leave it out, and copy the image into the new volume through its NBD endpoint."
+                description: Initial content of a new volume. The volume is not Ready until both replicas hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
                 type: object
                 properties:
                   url:
-                    description: HTTP URL of an image to copy. This field must be 1 to 2048 characters long.
+                    description: "URL of a raw or qcow2 image. The agent recognizes the format by its content. This field must be an http:// or https:// URL."
                     type: string
                     minLength: 1
                     maxLength: 2048
+                    pattern: "^https?://[!-~]+$"
                   nbd:
-                    description: URI of an NBD export to copy. This field must be 1 to 2048 characters long.
+                    description: "URI of an NBD export. Nothing may write to it until the volume is filled. This field must be nbd://HOST[:PORT][/EXPORT]."
                     type: string
                     minLength: 1
                     maxLength: 2048
-                  pvc:
-                    description: Name of a PersistentVolumeClaim in the same namespace to copy. This field must be 1 to 253 characters long.
+                    pattern: "^nbd://[!->@-~]+$"
+                  checksum:
+                    description: "Checksum of the file at the URL, or of the whole NBD export. This field must be sha256:HEX or sha512:HEX, in lower case. It needs source.url or source.nbd."
                     type: string
-                    minLength: 1
+                    maxLength: 135
+                    pattern: "^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$"
+                  volume:
+                    description: Name of a ReplicatedVolume in the same namespace. The copy waits while that volume is in use. This field must be the name of a volume in the same namespace.
+                    type: string
+                    maxLength: 63
+                    pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                  pvc:
+                    description: Name of a PersistentVolumeClaim of this driver in the same namespace. The copy waits while a pod uses it. This field must be the name of a claim in the same namespace.
+                    type: string
                     maxLength: 253
+                    pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
                 default: {}
-                maxProperties: 1
             x-kubernetes-validations:
             - rule: "type(self.size) == int || (type(self.size) == string && isQuantity(self.size)) ? (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).isGreaterThan(quantity('64Ti')) || ((type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).isGreaterThan(quantity('0')) && (type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).compareTo(quantity('0').add(int((type(self.size) == int ? quantity('0').add(int(self.size)) : quantity(self.size)).asApproximateFloat() / 4096.0 + 0.5) * 4096)) == 0) : true"
               message: must be above 0 and a multiple of 4Ki
@@ -306,9 +317,12 @@ spec:
             - rule: "self.mode == 'HighAvailability' || !has(self.checkpoint.interval) || !self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) > duration('0s')"
               message: must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint
               fieldPath: .checkpoint.interval
-            - rule: "!has(self.source.url) && !has(self.source.nbd) && !has(self.source.pvc)"
-              message: "is not supported by this version: leave it out, and copy the image into the new volume through its NBD endpoint"
+            - rule: "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1"
+              message: must have at most one of url, nbd, volume and pvc
               fieldPath: .source
+            - rule: "!has(self.source.checksum) || has(self.source.url) || has(self.source.nbd)"
+              message: needs source.url or source.nbd
+              fieldPath: .source.checksum
           status:
             description: Current state of the volume. The operator and the agents write it.
             type: object
@@ -373,6 +387,30 @@ spec:
               recordContent:
                 description: Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
                 type: string
+              recordFill:
+                description: State of the copy from spec.source. Absent if the volume started empty.
+                type: object
+                properties:
+                  state:
+                    description: "The primary changes Pending to Copied. The operator changes Copied to Complete, which is final. Copied: The primary has written, verified and flushed everything. Complete: Both replicas had the content, and guests may use the volume."
+                    type: string
+                    enum:
+                    - Pending
+                    - Copied
+                    - Complete
+                  source:
+                    description: Hash of the spec.source that is copied. Only the operator changes it.
+                    type: string
+                  sourceUid:
+                    description: UID of the volume that is copied, if any. That volume lets this volume's primary read it.
+                    type: string
+                  version:
+                    description: Hash of what identifies the content of the source, such as its ETag. Another version restarts the copy.
+                    type: string
+                  bytes:
+                    description: The disk is filled and flushed up to this offset. An interrupted copy resumes here.
+                    type: integer
+                    format: int64
               consumers:
                 description: The nodes that may use the volume as a block device. Absent if there are none.
                 type: array
@@ -515,6 +553,33 @@ spec:
                     - type: integer
                     - type: string
                     x-kubernetes-int-or-string: true
+              fill:
+                description: Progress of the copy from spec.source. Absent once the volume is filled.
+                type: object
+                properties:
+                  step:
+                    description: "The current step. Waiting: The volume or its source is not available yet. Downloading: A qcow2 image is downloaded into the primary's pool. Verifying: The checksum is computed. Replicating: The copy is complete on the primary, and waits until the secondary is in sync. Failed: The last attempt failed. It is repeated."
+                    type: string
+                    enum:
+                    - Waiting
+                    - Downloading
+                    - Copying
+                    - Verifying
+                    - Replicating
+                    - Failed
+                  percent:
+                    description: Progress of this step from 0 to 100. It stays 0 if the server does not name the image's size.
+                    type: number
+                    format: double
+                  done:
+                    description: Amount of data that this step has processed.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    x-kubernetes-int-or-string: true
+                  message:
+                    description: The reason why the fill waits or has failed, and what to do.
+                    type: string
               resync:
                 description: Progress of the running resync.
                 type: object
@@ -669,6 +734,9 @@ spec:
         - rule: "self.spec.size == oldSelf.spec.size || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(oldSelf.spec.size) == int ? quantity('0').add(int(oldSelf.spec.size)) : quantity(oldSelf.spec.size))) == 0 || !has(self.status) || (has(self.status.size) ? (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo((type(self.status.size) == int ? quantity('0').add(int(self.status.size)) : quantity(self.status.size))) >= 0 && (!has(self.status.minSizeBytes) || (type(self.spec.size) == int ? quantity('0').add(int(self.spec.size)) : quantity(self.spec.size)).compareTo(quantity('0').add(self.status.minSizeBytes)) >= 0) : !has(self.status.currentPrimary) || self.status.currentPrimary == '')"
           message: cannot be set below the size of the disk, nor be changed while the disk is being created
           fieldPath: .spec.size
+        - rule: "self.spec.source == oldSelf.spec.source || !has(oldSelf.status) || !has(oldSelf.status.recordRevision) || (has(oldSelf.status.recordFill) ? has(oldSelf.status.recordFill.state) && oldSelf.status.recordFill.state != 'Complete' : !has(self.spec.source.url) && !has(self.spec.source.nbd) && !has(self.spec.source.volume) && !has(self.spec.source.pvc))"
+          message: cannot be changed after the volume was filled or has started empty
+          fieldPath: .spec.source
         - rule: "self.spec.storagePool == oldSelf.spec.storagePool"
           message: cannot be changed
           fieldPath: .spec.storagePool

@@ -171,6 +171,7 @@ internal sealed partial class ConsumerGate
                 throw new IOException($"the volume has {MaxRemoteGuests} connections from other nodes, which is its limit");
             }
 
+            Used?.Invoke();
             guests.Add(admission);
             return evicted.WaitAsync(token);
         }

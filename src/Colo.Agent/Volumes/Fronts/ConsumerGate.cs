@@ -55,6 +55,9 @@ internal sealed partial class ConsumerGate
     /// <summary>Counts the requests of guests and consumers.</summary>
     public NbdExportMetrics Metrics { get; } = new();
 
+    /// <summary>Called before the first request of each guest or consumer.</summary>
+    public Action? Used { get; set; }
+
     public int Connections
     {
         get
@@ -115,6 +118,7 @@ internal sealed partial class ConsumerGate
                     Description = cache.Description,
                     DisconnectsOnShutdown = true,
                     Access = new(),
+                    Connected = _ => Used?.Invoke(),
                     Metrics = Metrics,
                 };
                 AdmitLocked(new(target.Consumer, target.Token, export, Link: null));
@@ -131,9 +135,14 @@ internal sealed partial class ConsumerGate
     public async ValueTask<string?> RefusalOfGuestAsync(CancellationToken token)
     {
         await firstRecord.WaitAsync(token);
-        if (Known is { Consumers.Count: > 0 })
+        if (Known is { Consumers.Count: > 0 } || primary.AwaitsFill())
         {
             await ReadAsync(token);
+        }
+
+        if (primary.AwaitsFill())
+        {
+            return FilledExports.Refusal;
         }
 
         Task replaced;
@@ -150,6 +159,20 @@ internal sealed partial class ConsumerGate
 
         await replaced.WaitAsync(token);
         return null;
+    }
+
+    /// <summary>Returns why another volume may not copy this one now. Null if it is filled and nothing can be writing to it.</summary>
+    public async Task<string?> RefusalOfCopyAsync(CancellationToken token)
+    {
+        await ReadAsync(token);
+        lock (guard)
+        {
+            bool isInUse = Known is not { Consumers.Count: 0 } || guests.Count > 0 || !evicted.IsCompleted
+                || admissions.Exists(a => a.Export?.Connections.Count > 0 || a.Link is { Drained.IsCompleted: false });
+            return primary.AwaitsFill() ? FilledExports.Refusal
+                : isInUse ? "it is in use. Stop the pod or guest that uses it, and the copy starts"
+                : null;
+        }
     }
 
     /// <summary>Cuts the connections of all fronts. They may connect again.</summary>
@@ -216,6 +239,7 @@ internal sealed partial class ConsumerGate
         : record.Term != target.Term || record.Primary != node ? $"the record names {record.Primary} as primary of term {record.Term}"
         : record.ConsumerOn(target.Consumer)?.Token != target.Token
             ? $"the record has no consumer {target.Consumer} with token {target.Token}"
+        : primary.AwaitsFill() ? FilledExports.Refusal
         : null;
 
     /// <summary>Callers that wait together share one read.</summary>
@@ -265,6 +289,7 @@ internal sealed partial class ConsumerGate
 
     private void AdmitLocked(Admission admission)
     {
+        Used?.Invoke();
         admissions.Add(admission);
         EvictGuestsLocked(_ => true);
     }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Colo.Agent.Cluster;
 using Colo.Agent.Options;
+using Colo.Agent.Service;
 using Colo.Nbd.Client;
 using Colo.Replication;
 using k8s;
@@ -10,7 +11,7 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>Connects fronts to primaries: in this process, or through the replication listener of the primary's agent.</summary>
 public sealed class PrimaryLinks(
-    AgentOptions options, ConsumerGates gates, PeerClients clients, ClusterAccess cluster, ILogger<PrimaryLinks> log)
+    AgentOptions options, ConsumerGates gates, PeerClients clients, ClusterAccess cluster, BoundAddresses bound, ILogger<PrimaryLinks> log)
 {
     /// <summary>As many requests as the server executes for one connection.</summary>
     private const int MaxInFlight = 256;
@@ -29,6 +30,14 @@ public sealed class PrimaryLinks(
         ? await gates.Of(target.Uid).OpenLocalAsync(target, token)
         : await OpenRemoteAsync(target.Primary, ConsumerGates.ExportNameOf(target), fences: false, token);
 
+    /// <summary>Opens an export on the replication listener of a node, which may be this one.</summary>
+    /// <exception cref="IOException">The agent is unreachable, or refuses the export.</exception>
+    internal async Task<NbdClientDevice> OpenExportAsync(string node, string export, TimeSpan requestTimeout, CancellationToken token)
+    {
+        string address = node == options.NodeName ? bound.Replication : await AddressOfAsync(node, token);
+        return await ConnectAsync(new(node, address, "", ""), export, fences: false, requestTimeout, token);
+    }
+
     private async Task<PrimaryLink> OpenAsync(GuestTarget target, CancellationToken token)
     {
         try
@@ -45,7 +54,8 @@ public sealed class PrimaryLinks(
 
     private async Task<PrimaryLink> OpenRemoteAsync(string primary, string export, bool fences, CancellationToken token)
     {
-        NbdClientDevice device = await ConnectAsync(new(primary, await AddressOfAsync(primary, token), "", ""), export, fences, token);
+        PeerSpec peer = new(primary, await AddressOfAsync(primary, token), "", "");
+        NbdClientDevice device = await ConnectAsync(peer, export, fences, timeout: null, token);
         try
         {
             return new RemoteLink(device, PrimaryCache.Parse(primary, device.Export.Description));
@@ -57,14 +67,14 @@ public sealed class PrimaryLinks(
         }
     }
 
-    /// <summary>Requests have no timeout, because a primary may rightly hold them. The record says when to leave it.</summary>
-    private async Task<NbdClientDevice> ConnectAsync(PeerSpec peer, string export, bool fences, CancellationToken token)
+    /// <summary>A front's requests have no timeout, because a primary may rightly hold them. The record says when to leave it.</summary>
+    private async Task<NbdClientDevice> ConnectAsync(PeerSpec peer, string export, bool fences, TimeSpan? timeout, CancellationToken token)
     {
         try
         {
             NbdClientOptions client = clients.OptionsFor(peer, export);
             return await NbdClient.ConnectAsync(
-                client with { RequestTimeout = null, RequestCheckpoint = fences, MaxInFlight = MaxInFlight }, token);
+                client with { RequestTimeout = timeout, RequestCheckpoint = fences, MaxInFlight = MaxInFlight }, token);
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {

@@ -9,6 +9,10 @@ internal sealed class PrimaryExport(ConsumerGate gate, ConsumerGates gates, Gues
     /// <summary>A replaced primary has had the peer timeout to complete a request. If it needs this much more, it hangs.</summary>
     private static readonly TimeSpan HungRequest = TimeSpan.FromSeconds(1);
 
+    public FillablePrimary? Fills { get; init; }
+
+    public FillReport? Fill => Fills?.Report;
+
     public int Connections => gate.Connections;
 
     public IoCounters Counters() => GuestExport.CountersOf(gate.Metrics);
@@ -25,7 +29,7 @@ internal sealed class PrimaryExport(ConsumerGate gate, ConsumerGates gates, Gues
     {
         long start = time.GetTimestamp();
         gates.Remove(gate);
-        Task consumers = gate.CloseAsync();
+        Task consumers = Task.WhenAll(gate.CloseAsync(), Fills?.CloseAsync() ?? Task.CompletedTask);
         await endpoints.DrainIfLastAsync(gate.Uid, drain);
         await CutGuestsAsync(drain > HungRequest ? drain : HungRequest);
         bool inTime = time.GetElapsedTime(start) < drain;

@@ -37,6 +37,10 @@ public interface IReplicaEnvironment
     /// <summary>Like <see cref="ServeAsync"/>, and also serves the consumers that the record names.</summary>
     Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary) => ServeAsync(primary.Spec, primary.Replica);
 
+    /// <summary>Like <see cref="ServeAsync"/>, but admits no guest while the replica waits for its fill.</summary>
+    Task<IGuestExport> ServeSecondaryAsync(ReplicaMetadata metadata, IReplicaFiles files, IBlockDevice disk) =>
+        ServeAsync(metadata.Current.Spec, disk);
+
     string GuestTcpUri(string uid);
 
     string NewLife() => Guid.NewGuid().ToString("N");
@@ -53,7 +57,14 @@ public interface IReplicaEnvironment
 /// <param name="Records">Rejects a record that is older than one that this replica has seen.</param>
 /// <param name="Life">See <see cref="StoredReplica.Generation"/>.</param>
 /// <param name="Before">The lineage as it was before this primary was opened.</param>
-public sealed record ServedPrimary(ReplicaSpec Spec, PrimaryReplica Replica, IVolumeRecordStore Records, string Life, LineageRecord Before);
+public sealed record ServedPrimary(ReplicaSpec Spec, PrimaryReplica Replica, IVolumeRecordStore Records, string Life, LineageRecord Before)
+{
+    /// <summary>See <see cref="StoredReplica.Fill"/>. A read of <see cref="Records"/> updates it.</summary>
+    public Func<bool> AwaitsFill { get; init; } = () => false;
+
+    /// <summary>The directory of the replica's files.</summary>
+    public string Directory { get; init; } = "";
+}
 
 public sealed record ReplicaLimits
 {
@@ -78,6 +89,9 @@ public sealed record ReplicaLimits
 public interface IGuestExport
 {
     int Connections { get; }
+
+    /// <summary>Null unless a primary is filling its disk.</summary>
+    FillReport? Fill => null;
 
     IoCounters Counters();
 

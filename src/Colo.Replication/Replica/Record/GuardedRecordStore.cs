@@ -50,15 +50,24 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
     public async Task StoreRevisionAsync(VolumeRecord? record)
     {
         if (record is null || metadata.Known is not { } known
-            || (known.RecordRevision >= record.Revision && known.RecordId == IdOf(known, record)))
+            || (known.RecordRevision >= record.Revision && known.RecordId == IdOf(known, record) && known.Fill == FillOf(known, record)))
         {
             return;
         }
 
         // A full or hung pool does not make the record invalid. The next read tries again.
-        _ = await metadata.TryUpdateAsync(
-            k => k with { RecordId = IdOf(k, record), RecordRevision = Math.Max(k.RecordRevision, record.Revision) });
+        _ = await metadata.TryUpdateAsync(k => k with
+        {
+            RecordId = IdOf(k, record), RecordRevision = Math.Max(k.RecordRevision, record.Revision), Fill = FillOf(k, record),
+        });
     }
+
+    /// <summary>A former primary and an outdated secondary may hold only a part of the fill.</summary>
+    private static FillState FillOf(StoredReplica known, VolumeRecord record) =>
+        record.Fill is { State: FillState.Complete } && record.Term == known.Spec.Term
+        && (known.Spec.Role == Role.Primary || record.SecondaryState == SecondaryState.InSync)
+            ? FillState.Complete
+            : known.Fill;
 
     /// <summary>An older version writes a record file without the ID.</summary>
     private static string IdOf(StoredReplica known, VolumeRecord record) => record.RecordId.Length > 0 ? record.RecordId : known.RecordId;

@@ -115,7 +115,11 @@ public sealed class PrimaryRole
         try
         {
             IGuestExport guest = await environment.ServePrimaryAsync(new(
-                spec, replica, new GuardedRecordStore(environment.RecordsOf(spec), metadata), metadata.Current.Generation, before));
+                spec, replica, new GuardedRecordStore(environment.RecordsOf(spec), metadata), metadata.Current.Generation, before)
+            {
+                AwaitsFill = () => metadata.Known is { Fill: FillState.Pending },
+                Directory = Path.GetDirectoryName(files.Disk) ?? "",
+            });
             PrimaryRole role = new(environment, metadata, observer, replica, guest, storage, files, start.MayHaveInFlight);
             role.watching = Task.WhenAll(role.ReattachAsync(), role.WatchForEndAsync(ended));
             return role;
@@ -248,6 +252,7 @@ public sealed class PrimaryRole
         }
 
         status.Error = storage.CommitError ?? Error;
+        status.Fill = guest.Fill;
         status.Io = guest.Counters();
         status.Endpoints.GuestUnix = $"nbd+unix:///{uid}?socket={files.GuestSocket}";
         status.Endpoints.GuestTcp = metadata.Current.Spec.GuestTcp ? environment.GuestTcpUri(uid) : "";

@@ -84,7 +84,7 @@ public sealed class SecondaryRole
         {
             replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
             replica.IsVmDiskReadOnly = spec.ReadOnlyVmDisk;
-            IGuestExport secondaryVmDisk = await environment.ServeAsync(spec, replica.SecondaryVmDisk);
+            IGuestExport secondaryVmDisk = await environment.ServeSecondaryAsync(metadata, files, replica.SecondaryVmDisk);
             SecondaryRole role =
                 new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);
             if (replica.State == ReplicationState.Running)

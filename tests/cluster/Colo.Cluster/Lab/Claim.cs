@@ -9,6 +9,8 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     /// <summary>The user "nobody", which the image's /etc/passwd has.</summary>
     private const int User = 65534;
 
+    public string Name => name;
+
     public string Pod => name + "-0";
 
     /// <summary>The name of the PersistentVolume and of the ReplicatedVolume.</summary>
@@ -19,8 +21,9 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
     /// Runs a shell script in the pod, and returns when the volume is Protected. The pod has this machine's programs, its node's network,
     /// and the claim at /data.
     /// </summary>
-    public async Task ApplyAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo")
+    public async Task ApplyAsync(string script, string volumeMode = "Filesystem", string storageClass = "colo", Claim? source = null)
     {
+        string dataSource = source is null ? "" : $"dataSource: {{kind: PersistentVolumeClaim, name: {source.Name}}}";
         bool isBlock = volumeMode == "Block";
         await cluster.Kubectl.ApplyAsync(
             $$"""
@@ -31,6 +34,7 @@ internal sealed class Claim(KubeCluster cluster, string name) : IAsyncDisposable
               storageClassName: {{storageClass}}
               accessModes: [ReadWriteOnce]
               volumeMode: {{volumeMode}}
+              {{dataSource}}
               resources: {requests: {storage: 256Mi} }
             ---
             apiVersion: apps/v1

@@ -36,6 +36,7 @@ public sealed class RbacTests(InstalledChart cluster)
         (Operator, "list,watch", "storageclasses.storage.k8s.io", "-"),
         (Operator, "get,create,patch", "csistoragecapacities.storage.k8s.io", ColoChart.Namespace),
         (Operator, "get,patch", "storageprofiles.cdi.kubevirt.io", "-"),
+        (Operator, "get", "imagesources.colo.dev", "vms"),
         (Operator, "list", "pods", "vms"),
         (Agent, "get,create", Requests, "-"),
         (Agent, "get", Volumes, "vms"),

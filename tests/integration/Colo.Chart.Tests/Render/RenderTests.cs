@@ -133,7 +133,7 @@ public sealed class RenderTests
     [Fact]
     public async Task The_CRD_is_that_of_the_repository_and_outlives_the_release()
     {
-        Manifest rendered = (await ColoChart.TemplateAsync("1.30")).Single(m => m.Kind == "CustomResourceDefinition");
+        Manifest rendered = (await ColoChart.TemplateAsync("1.30")).Single(m => m.Name == "replicatedvolumes.colo.dev");
         Manifest source = Manifest.Parse(await File.ReadAllTextAsync(Path.Combine(
             Testing.Local.Built.Repository, "crds", "colo.dev_replicatedvolumes.yaml"))).ShouldHaveSingleItem();
         ((string?)rendered.Content["metadata"]!["annotations"]!["helm.sh/resource-policy"]).ShouldBe("keep");

@@ -52,7 +52,9 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
     [Fact]
     public async Task ControllerGetCapabilities_should_return_appropriate_capabilities() =>
         (await Controller.ControllerGetCapabilitiesAsync(new(), cancellationToken: Token)).Capabilities.Select(c => c.Rpc.Type)
-            .ShouldBe([RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume]);
+            .ShouldBe([
+                RpcType.CreateDeleteVolume, RpcType.GetCapacity, RpcType.CloneVolume, RpcType.SingleNodeMultiWriter, RpcType.ExpandVolume,
+            ]);
 
     [Fact]
     public Task ExpandVolume_should_fail_if_no_volume_id_is_given() => ShouldFailAsync(ExpandAsync("", Size), StatusCode.InvalidArgument);
@@ -141,8 +143,30 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
     }
 
     [Fact]
-    public Task CreateVolume_should_fail_with_a_content_source() =>
-        ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = new() { Volume = new() { VolumeId = "a" } }), StatusCode.InvalidArgument);
+    public async Task CreateVolume_should_create_volume_from_an_existing_source_volume()
+    {
+        Volume source = await CreateAsync(r => (r.Name, r.CapacityRange.RequiredBytes) = (name + "-source", 2 * Size));
+        VolumeContentSource content = new() { Volume = new() { VolumeId = source.VolumeId } };
+        await ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = content), StatusCode.OutOfRange);
+
+        Volume clone = await CreateAsync(r => (r.VolumeContentSource, r.CapacityRange.RequiredBytes) = (content, 2 * Size));
+        clone.ContentSource.ShouldBe(content);
+        (await cluster.Colo.StatusAsync(name, "recordFill.state")).ShouldBe("Complete");
+        await ShouldFailAsync(CreateAsync(r => r.CapacityRange.RequiredBytes = 2 * Size), StatusCode.AlreadyExists);
+
+        await DeleteAsync(source.VolumeId);
+        (await CreateAsync(r => (r.VolumeContentSource, r.CapacityRange.RequiredBytes) = (content, 2 * Size))).ShouldBe(clone);
+    }
+
+    [Theory]
+    [InlineData("non-existing-volume-id")]
+    [InlineData("../other/disk")]
+    public Task CreateVolume_should_fail_when_the_volume_source_volume_is_not_found(string id) =>
+        ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = new() { Volume = new() { VolumeId = id } }), StatusCode.NotFound);
+
+    [Fact]
+    public Task CreateVolume_should_fail_with_a_snapshot_as_source() =>
+        ShouldFailAsync(CreateAsync(r => r.VolumeContentSource = new() { Snapshot = new() }), StatusCode.InvalidArgument);
 
     [Theory]
     [InlineData(-1, 0, StatusCode.InvalidArgument)]

@@ -8,7 +8,7 @@ namespace Colo.Operator.Tests.Provisioning;
 
 /// <summary>Kubernetes binds and releases the claims. The tests only take the scheduler's place.</summary>
 [Collection<SharedStorageCluster>]
-public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
+public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
 {
     private const string Claims = "/api/v1/namespaces/default/persistentvolumeclaims";
     private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
@@ -104,7 +104,8 @@ public sealed class ProvisionerTests(StorageCluster cluster) : IAsyncLifetime
     [InlineData("", "", "1e400", "The size must be at most 64Ti")]
     [InlineData("", """ "accessModes": ["ReadWriteMany"] """, "16Mi", "ReadWriteMany needs volumeMode Block")]
     [InlineData("", """ "accessModes": ["ReadOnlyMany"] """, "16Mi", "Use ReadWriteOnce")]
-    [InlineData("", """ "dataSource": {"kind": "PersistentVolumeClaim", "name": "a"} """, "16Mi", "again without dataSource,")]
+    [InlineData("", """ "dataSource": {"kind": "PersistentVolumeClaim", "name": "a"} """, "16Mi", "claim default/a does not exist")]
+    [InlineData("", """ "dataSourceRef": {"apiGroup": "colo.dev", "kind": "ImageSource", "name": "a"} """, "16Mi", "volumeMode Block")]
     [InlineData("", """ "dataSourceRef": {"apiGroup": "a.example", "kind": "Image", "name": "a"} """, "16Mi", "populator for Image")]
     [InlineData("", """ "selector": {"matchLabels": {"a": "b"}} """, "16Mi", "again without spec.selector")]
     public async Task A_claim_that_cannot_be_served_gets_an_Event_and_no_volume(string storageClass, string claim, string size, string text)

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Colo.Operator.Tests.Kit;
 using Colo.Testing;
 using Colo.Testing.Kube;
+using Colo.Testing.Local;
 
 namespace Colo.Operator.Tests.Provisioning;
 
@@ -35,7 +36,10 @@ public sealed class StorageCluster : IAsyncLifetime
         controllers = await server.StartControllersAsync(
             "persistentvolume-binder-controller", "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller");
         await server.CreateAsync("/api/v1/namespaces", Namespace);
-        Colo = await ColoCluster.StartAsync(server, Namespace, "a", "b");
+        Colo = await ColoCluster.StartAsync(server, Namespace);
+        await Colo.AddNodeAsync("a", "--source-allow", "127.0.0.1/32");
+        await Colo.AddNodeAsync("b", "--source-allow", "127.0.0.1/32");
+        await Colo.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_imagesources.yaml"));
     }
 
     public string NewName() => $"test-{++names}";

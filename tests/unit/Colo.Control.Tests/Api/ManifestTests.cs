@@ -46,7 +46,7 @@ public sealed class ManifestTests
     [InlineData("  resync: {maxBytesPerSecond: fast}", 6, "spec.resync.maxBytesPerSecond", "not a whole number")]
     [InlineData(
         "  placement: {primaryNode: a, secondaryNode: a}", 6, "spec.placement.secondaryNode", "must differ from placement.primaryNode")]
-    [InlineData("  source: {url: x}", 6, "spec.source", "is not supported by this version")]
+    [InlineData("  source: {url: x}", 6, "spec.source.url", "must be an http:// or https:// URL")]
     [InlineData("  mode: Colo\n  failover: {recoveryPoint: LatestWrite}", 7, "spec.failover.recoveryPoint", "must be LastCheckpoint")]
     public void A_wrong_field_is_named_with_its_line_and_what_is_allowed(string lines, int line, string path, string message)
     {

@@ -66,7 +66,8 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public AgentUnderTest this[string node] => agents[node];
 
-    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false)
+    public static async Task<VolumeFixture> StartAsync(
+        int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false, params string[] arguments)
     {
         VolumeFixture fixture = new() { DeadNodeGrace = deadNodeGrace };
         fixture.reconciler = fixture.NewReconciler();
@@ -77,7 +78,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
             fixture.pools[name] = await ForgetfulPool.CreateAsync(fixture.directory.File(name[^1..]));
         }
 
-        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records))))
+        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records, arguments))))
         {
             fixture.agents.Add(agent.Node, agent);
             fixture.Watcher.Set(agent.Node, agent.GrpcAddress);

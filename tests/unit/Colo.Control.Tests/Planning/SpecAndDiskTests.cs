@@ -64,13 +64,13 @@ public sealed class SpecAndDiskTests
     }
 
     [Fact]
-    public void A_source_keeps_a_new_volume_from_being_created_and_an_existing_one_from_nothing()
+    public void A_source_is_filled_into_a_new_volume_and_never_into_one_that_started_empty()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Source = new SourceSpec { Url = "http://images/debian.raw" } };
-        string sentence = "spec.source " + VolumeRules.All.Single(r => r.Path == "source").Message;
+        string sentence = "spec.source has no effect, because the volume started empty";
 
         VolumePlan created = Given.Plan(null, Given.Empty("node-a"), Given.Empty("node-b"), spec);
-        (created.State, created.Actions.Count, created.Unapplied!.Message).ShouldBe((VolumeState.SpecInvalid, 0, sentence));
+        created.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.CreateRecord>().Record.AwaitsFill.ShouldBeTrue();
 
         VolumePlan existing = Given.Plan(
             Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Secondary(stage: ReplicaState.Prepared),

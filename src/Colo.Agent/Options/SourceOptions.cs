@@ -1,0 +1,39 @@
+using System.Net;
+using Colo.Hosting;
+
+namespace Colo.Agent.Options;
+
+/// <summary>The servers from which the agent may fill a volume.</summary>
+public sealed class SourceOptions
+{
+    /// <summary>This node, link-local and multicast addresses, and the metadata services of clouds that are not link-local.</summary>
+    private static readonly string[] NodeNetworks =
+    [
+        "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "100.100.100.200/32", "168.63.129.16/32",
+        "::/96", "fe80::/10", "ff00::/8", "fd00:ec2::/32", "fd20:ce::/32",
+    ];
+
+    [Option(
+        "NETWORKS",
+        "networks from which no volume is filled, separated by commas. Loopback, link-local and multicast addresses are always included")]
+    public IReadOnlyList<string> Deny { get; init; } = [];
+
+    [Option("NETWORKS", "exceptions to --source-deny, such as 10.1.0.0/16, separated by commas. The agents' ports are never allowed")]
+    public IReadOnlyList<string> Allow { get; init; } = [];
+
+    [Option("N", "maximum number of volumes that this node fills at the same time", Least = "1", Most = "64")]
+    public int MaxFills { get; init; } = 4;
+
+    [Option("TIME", "how long the server of a source may take to answer, or to send one MiB", Least = "1s", Most = "1h")]
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(1);
+
+    public IEnumerable<string> Faults() => [.. Faults("--source-deny", Deny), .. Faults("--source-allow", Allow)];
+
+    public bool Allows(IPAddress address) => Contains(Allow, address) || !Contains(Deny.Concat(NodeNetworks), address);
+
+    private static bool Contains(IEnumerable<string> networks, IPAddress address) =>
+        networks.Any(network => IPNetwork.Parse(network).Contains(new(address.GetAddressBytes())));
+
+    private static IEnumerable<string> Faults(string option, IEnumerable<string> networks) =>
+        networks.Where(n => !IPNetwork.TryParse(n, out _)).Select(n => $"{option}: expected a network such as 10.0.0.0/8, not '{n}'");
+}

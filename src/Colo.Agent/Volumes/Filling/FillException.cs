@@ -1,0 +1,16 @@
+using Colo.Contracts;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Ends one attempt to fill a volume. Tenants read the message, so it never quotes what a source's server sent.</summary>
+internal sealed class FillException(string message, Exception? cause = null) : Exception(message, cause)
+{
+    public FillStep Step { get; init; } = FillStep.Failed;
+
+    /// <summary>The content itself is unusable, so it is not fetched again until it changes.</summary>
+    public bool RejectsContent { get; init; }
+
+    public static FillException Rejected(string message, Exception? cause = null) => new(message, cause) { RejectsContent = true };
+
+    public static FillException Waiting(string message, Exception? cause = null) => new(message, cause) { Step = FillStep.Waiting };
+}

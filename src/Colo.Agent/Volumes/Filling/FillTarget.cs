@@ -1,0 +1,242 @@
+using System.Security.Cryptography;
+using Colo.Blocks;
+using Colo.Contracts;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>The disk that is being filled, and its progress in the record. One call at a time.</summary>
+internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, FillRequest request, TimeProvider time)
+{
+    public const int ChunkBytes = 1 << 20;
+
+    /// <summary>Zeroes are skipped in pieces of this size, so the disk stays sparse.</summary>
+    private const int PieceBytes = 64 << 10;
+
+    /// <summary>NBD has 32 bits for the length of a query for extents.</summary>
+    private const int QueryBytes = 1 << 30;
+
+    /// <summary>Each save costs a flush and a write to the API server.</summary>
+    private static readonly TimeSpan SaveInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>Not every server shows that its content has changed, so rejected content is fetched again after this time.</summary>
+    private static readonly TimeSpan RejectionMemory = TimeSpan.FromHours(1);
+
+    private VolumeFill saved = new();
+    private long? savedAt;
+    private string content = "";
+    private (string Content, FillException Reason, long At)? rejected;
+    private volatile FillReport report = new() { Source = request.Source, SourceUid = request.SourceUid, Step = FillStep.Waiting };
+
+    public FillReport Report => report;
+
+    public long LengthBytes => disk.LengthBytes;
+
+    public bool HasChecksum => request.Checksum.Length > 0;
+
+    /// <summary>False if the record no longer asks this primary for this fill.</summary>
+    public async Task<bool> IsWantedAsync(CancellationToken token)
+    {
+        VolumeRecord record = await ReadRecordAsync(token);
+        saved = record.Fill ?? saved;
+        return IsWanted(record);
+    }
+
+    /// <summary>Throws the earlier reason if the source still has the content that was rejected last.</summary>
+    public void Inspect(string contentId)
+    {
+        content = contentId;
+        if (rejected is var (known, reason, at) && known == contentId && time.GetElapsedTime(at) < RejectionMemory)
+        {
+            throw new FillException(reason.Message);
+        }
+    }
+
+    public void RequireFits(long sourceBytes)
+    {
+        if (sourceBytes > LengthBytes)
+        {
+            long mebibytes = (sourceBytes >> 20) + (sourceBytes % (1 << 20) > 0 ? 1 : 0);
+            throw FillException.Rejected(
+                $"The source needs at least {mebibytes}Mi, but the volume has {new ByteQuantity(LengthBytes)}. Request a larger size.");
+        }
+    }
+
+    public long ResumeOffset(string version) =>
+        saved.Version == version ? Math.Clamp(saved.Bytes, 0, LengthBytes) / ChunkBytes * ChunkBytes : 0;
+
+    /// <summary>Changes the record before the first write. Then erases what an earlier attempt left behind the offset.</summary>
+    public async Task BeginAsync(string version, long offsetBytes, CancellationToken token)
+    {
+        await SaveAsync(saved with { Version = version, Bytes = offsetBytes }, token);
+        savedAt = null;
+        for (long offset = offsetBytes; offset < LengthBytes;)
+        {
+            token.ThrowIfCancellationRequested();
+            (BlockRange range, ExtentKind kind) = await ExtentAtAsync(disk, offset);
+            if (!kind.HasFlag(ExtentKind.Zero))
+            {
+                Require(await disk.WriteZeroesAsync(range, RequestFlags.MayUnmap));
+            }
+
+            offset = range.End;
+        }
+    }
+
+    /// <summary>Writes the next chunk. All earlier chunks must have been written.</summary>
+    /// <param name="totalBytes">0 if unknown.</param>
+    public async Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long totalBytes, CancellationToken token)
+    {
+        RequireFits(offsetBytes + chunk.Length);
+        for (int start = 0, end; start < chunk.Length; start = end + PieceBytes)
+        {
+            for (end = start; end < chunk.Length && !chunk.Span[end..Math.Min(end + PieceBytes, chunk.Length)].IsAllZero();)
+            {
+                end = Math.Min(end + PieceBytes, chunk.Length);
+            }
+
+            token.ThrowIfCancellationRequested();
+            Require(end > start ? await disk.WriteAsync(offsetBytes + start, chunk[start..end]) : BlockStatus.Ok);
+        }
+
+        Show(FillStep.Copying, offsetBytes + chunk.Length, totalBytes);
+        if (savedAt is null || time.GetElapsedTime(savedAt.Value) >= SaveInterval)
+        {
+            await SaveProgressAsync(offsetBytes + chunk.Length, token);
+        }
+    }
+
+    public async Task SaveProgressAsync(long offsetBytes, CancellationToken token)
+    {
+        Require(await disk.FlushAsync());
+        await SaveAsync(saved with { Bytes = offsetBytes }, token);
+        savedAt = time.GetTimestamp();
+    }
+
+    /// <summary>Copies a whole device, or the rest of it if this version was begun before.</summary>
+    /// <param name="unreadable">Describes a failed read of the source.</param>
+    public async Task CopyAsync(IBlockDevice source, string version, Func<long, FillException> unreadable, CancellationToken token)
+    {
+        RequireFits(source.LengthBytes);
+        long offset = ResumeOffset(version);
+        await BeginAsync(version, offset, token);
+        byte[] buffer = new byte[ChunkBytes];
+        for (long dataEnd = 0; offset < source.LengthBytes;)
+        {
+            token.ThrowIfCancellationRequested();
+            if (offset >= dataEnd)
+            {
+                (BlockRange range, ExtentKind kind) = await ExtentAtAsync(source, offset);
+                if (kind.HasFlag(ExtentKind.Zero) && range.Length >= ChunkBytes)
+                {
+                    offset += range.Length / ChunkBytes * ChunkBytes;
+                    Show(FillStep.Copying, offset, source.LengthBytes);
+                    continue;
+                }
+
+                dataEnd = range.End;
+            }
+
+            Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Min(ChunkBytes, source.LengthBytes - offset));
+            if (await source.ReadAsync(offset, chunk) != BlockStatus.Ok)
+            {
+                await SaveProgressAsync(offset, token);
+                throw unreadable(offset);
+            }
+
+            await WriteAsync(offset, chunk, source.LengthBytes, token);
+            offset += chunk.Length;
+        }
+    }
+
+    /// <summary>Reads the disk back, so the checksum also covers what was copied before an interruption.</summary>
+    public Task VerifyDiskAsync(long lengthBytes, CancellationToken token) =>
+        VerifyAsync(lengthBytes, async (offset, chunk) => Require(await disk.ReadAsync(offset, chunk)), token);
+
+    public async Task VerifyAsync(long lengthBytes, Func<long, Memory<byte>, Task> readAsync, CancellationToken token)
+    {
+        if (request.Checksum.Split(':') is not [var algorithm, var expected])
+        {
+            return;
+        }
+
+        using IncrementalHash hash = IncrementalHash.CreateHash(new(algorithm.ToUpperInvariant()));
+        byte[] buffer = new byte[ChunkBytes];
+        for (long offset = 0; offset < lengthBytes; offset += ChunkBytes)
+        {
+            token.ThrowIfCancellationRequested();
+            Show(FillStep.Verifying, offset, lengthBytes);
+            Memory<byte> chunk = buffer.AsMemory(0, (int)Math.Min(ChunkBytes, lengthBytes - offset));
+            await readAsync(offset, chunk);
+            hash.AppendData(chunk.Span);
+        }
+
+        if (Convert.ToHexStringLower(hash.GetHashAndReset()) is var actual && actual != expected)
+        {
+            await SaveAsync(saved.Restarted(), token);
+            throw FillException.Rejected(
+                $"The checksum is wrong: the source has {algorithm}:{actual}. Correct the checksum or the source.");
+        }
+    }
+
+    public async Task FinishAsync(CancellationToken token)
+    {
+        Require(await disk.FlushAsync());
+        await SaveAsync(saved with { State = FillState.Copied, Bytes = LengthBytes }, token);
+    }
+
+    public void Show(FillStep step, long doneBytes, long totalBytes, string message = "") =>
+        report = new(report) { Step = step, DoneBytes = doneBytes, TotalBytes = totalBytes, Message = message };
+
+    public void Failed(FillException failure)
+    {
+        rejected = failure.RejectsContent ? (content, failure, time.GetTimestamp()) : rejected;
+        Show(failure.Step, report.DoneBytes, report.TotalBytes, failure.Message);
+    }
+
+    private async Task SaveAsync(VolumeFill next, CancellationToken token)
+    {
+        // Others change the record rarely. After these attempts, the fill pauses and resumes.
+        const int MaxConflicts = 8;
+        VolumeRecord? record = await ReadRecordAsync(token);
+        for (int conflicts = 0; conflicts < MaxConflicts && record is not null && IsWanted(record); conflicts++)
+        {
+            RecordChange change = await records.TryReplaceAsync(record, record with { Fill = next }, token);
+            if (change.Done)
+            {
+                saved = next;
+                return;
+            }
+
+            record = change.Current;
+        }
+
+        throw FillException.Waiting("The volume's record has changed.");
+    }
+
+    private async Task<VolumeRecord> ReadRecordAsync(CancellationToken token) =>
+        await records.ReadAsync(token) ?? throw FillException.Waiting("The volume has no record.");
+
+    private bool IsWanted(VolumeRecord record) =>
+        record.Term == request.Volume.Term && record.Fill is { State: FillState.Pending } fill
+        && (fill.Source, fill.SourceUid) == (request.Source, request.SourceUid);
+
+    /// <summary>If the device cannot list its extents, everything counts as data.</summary>
+    private static async Task<BlockExtent> ExtentAtAsync(IBlockDevice device, long offsetBytes)
+    {
+        BlockRange range = new(offsetBytes, Math.Min(QueryBytes, device.LengthBytes - offsetBytes));
+        List<BlockExtent> extents = [];
+        return await device.GetExtentsAsync(range, extents, 1) == BlockStatus.Ok && extents is [{ Range.Length: > 0 } first, ..]
+            ? first
+            : new(range, ExtentKind.Data);
+    }
+
+    private static void Require(BlockStatus status)
+    {
+        if (status != BlockStatus.Ok)
+        {
+            throw status == BlockStatus.Shutdown
+                ? FillException.Waiting("The primary no longer serves the volume.")
+                : new FillException($"The volume's disk fails ({status}). Check the pool of its primary and the free space there.");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+using System.Collections.Concurrent;
+using Colo.Agent.Cluster;
+using Colo.Agent.Hosting;
+using Colo.Contracts;
+using Colo.Nbd.Server;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// The open primaries of this node. The agent of a new volume reads its source as the export "copy/SOURCE-UID/NODE/NAMESPACE/NAME/UID".
+/// The new volume's record must name that node as primary, and that source.
+/// </summary>
+public sealed class FillablePrimaries(RecordStores records, PeerNames peers, TimeProvider time)
+{
+    private const string Prefix = "copy";
+
+    /// <summary>Limits the load that a compromised agent can put on the API server through this one.</summary>
+    private static readonly TimeSpan PauseAfterRefusal = TimeSpan.FromMilliseconds(100);
+
+    private readonly ConcurrentDictionary<string, FillablePrimary> primaries = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, SemaphoreSlim> turns = new(StringComparer.Ordinal);
+
+    internal static string ExportNameOf(string sourceUid, string node, ReplicaSpec copy) =>
+        $"{Prefix}/{sourceUid}/{node}/{copy.Namespace}/{copy.Name}/{copy.Uid}";
+
+    internal FillablePrimary Add(ServedPrimary served, ConsumerGate gate, string directory)
+    {
+        FillablePrimary primary = new(served, gate, directory, Remove);
+        gate.Used = primary.EndCopies;
+        if (!served.AwaitsFill())
+        {
+            primary.DeleteDownloads();
+        }
+
+        return primaries[served.Spec.Uid] = primary;
+    }
+
+    internal FillablePrimary? Find(string uid) => primaries.GetValueOrDefault(uid);
+
+    internal INbdExportProvider Beside(INbdExportProvider others) => new Exports(this, others);
+
+    private void Remove(FillablePrimary primary) => primaries.TryRemove(KeyValuePair.Create(primary.Served.Spec.Uid, primary));
+
+    private async ValueTask<NbdExportAnswer> FindAsync(
+        string sourceUid, string node, Func<ReplicaSpec, ReplicaSpec> copyOf, NbdPeer peer, CancellationToken token)
+    {
+        if (peers.RefusalOfAgent(peer, node) is { } refusal)
+        {
+            return NbdExportAnswer.RefusedByPolicy(refusal);
+        }
+
+        SemaphoreSlim turn = turns.GetOrAdd(peers.NamesNode(peer) ? node : "", _ => new(1));
+        await turn.WaitAsync(token);
+        try
+        {
+            FillablePrimary source = Find(sourceUid) ?? throw new IOException("its primary does not serve it now");
+            VolumeRecord? copy = await records.Of(copyOf(source.Served.Spec)).ReadAsync(token);
+            return copy is { Fill: { State: FillState.Pending } fill } && copy.Primary == node && fill.SourceUid == sourceUid
+                ? NbdExportAnswer.Serve(await source.ExportUnchangedAsync(token))
+                : throw new IOException($"no volume on {node} is being filled from it");
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            await Task.Delay(PauseAfterRefusal, time, token);
+            return NbdExportAnswer.RefusedByPolicy(e.Message);
+        }
+        finally
+        {
+            turn.Release();
+        }
+    }
+
+    private sealed class Exports(FillablePrimaries primaries, INbdExportProvider others) : INbdExportProvider
+    {
+        public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) =>
+            others.ListAsync(peer, cancellationToken);
+
+        public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
+            name.Split('/') is [Prefix, var source, { Length: > 0 } node, var space, var volume, var uid]
+            && VolumeRules.IsName(space) && VolumeRules.IsName(volume) && VolumeRules.IsName(uid)
+                ? primaries.FindAsync(source, node, s => s with { Namespace = space, Name = volume, Uid = uid }, peer, cancellationToken)
+                : others.FindAsync(name, peer, cancellationToken);
+    }
+}

@@ -1,0 +1,41 @@
+using System.Net;
+using System.Net.Sockets;
+using Colo.Agent.Options;
+using Colo.Agent.Service;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Decides which servers a volume's source may name. The agent runs in the node's network, so a tenant could otherwise copy the answers of
+/// the node's own services into a volume. Callers connect to the returned addresses, so a name cannot change after its check.
+/// </summary>
+public sealed class SourceAddresses(AgentOptions options, BoundAddresses bound)
+{
+    /// <exception cref="FillException">The name is unknown, or none of its addresses is allowed.</exception>
+    internal async Task<IPAddress[]> ResolveAsync(string host, int port, CancellationToken token)
+    {
+        string[] listeners = [bound.Grpc, bound.Replication, bound.Guest, options.MetricsListen, options.ReplicationListen,
+            options.GuestListen, .. options.GrpcListen.Split(',', StringSplitOptions.TrimEntries)];
+        if (listeners.Any(address => address.EndsWith(FormattableString.Invariant($":{port}"), StringComparison.Ordinal)))
+        {
+            throw new FillException($"Port {port} is not allowed, because the agents use it. Serve the source on another port.");
+        }
+
+        IPAddress[] found;
+        try
+        {
+            found = IPAddress.TryParse(host, out IPAddress? literal) ? [literal] : await Dns.GetHostAddressesAsync(host, token);
+        }
+        catch (Exception e) when (e is SocketException or ArgumentException)
+        {
+            throw new FillException("The name of the source's server cannot be resolved on the primary's node. Check the address.", e);
+        }
+
+        IPAddress[] allowed = [.. found.Select(a => a.IsIPv4MappedToIPv6 ? a.MapToIPv4() : a).Where(options.Source.Allows)];
+        return allowed.Length > 0
+            ? allowed
+            : throw new FillException(
+                "The address of the source's server is not allowed. Use another server, or ask your administrator to allow it "
+                + "(chart value agent.source.allow).");
+    }
+}

@@ -1,0 +1,191 @@
+using System.Net;
+using Colo.Agent.Cluster;
+using Colo.Agent.Options;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Fills the disks of new volumes. A fill retries until it succeeds, its source changes, or its primary is closed.</summary>
+public sealed class VolumeFiller(
+    AgentOptions options,
+    FillablePrimaries primaries,
+    SourceAddresses addresses,
+    RecordStores records,
+    PrimaryLinks links,
+    TimeProvider time,
+    ILogger<VolumeFiller> log)
+{
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(30);
+
+    /// <summary>A pause after rejected content is this many times as long as the attempt, in case its server keeps changing it.</summary>
+    private const int RejectionPauseFactor = 10;
+
+    private readonly SemaphoreSlim slots = new(options.Source.MaxFills);
+
+    /// <exception cref="VolumeFaultException">The request is invalid, or this node has no such primary that waits for its fill.</exception>
+    public void Start(FillRequest request)
+    {
+        if (FaultOf(request) is { } fault)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, fault);
+        }
+
+        (string uid, long term) = (request.Volume.Uid, request.Volume.Term);
+        if (primaries.Find(uid) is not { } primary || primary.Served.Spec.Term != term || !primary.Served.AwaitsFill())
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"this node has no primary of volume {uid} in term {term} that waits to be filled");
+        }
+
+        primary.Start(request, time, (target, token) => FillAsync(primary, target, request, token));
+    }
+
+    private async Task FillAsync(FillablePrimary primary, FillTarget target, FillRequest request, CancellationToken token)
+    {
+        await primary.Served.Replica.Confirmed.WaitAsync(token);
+        string? logged = null;
+        for (TimeSpan pause = FirstPause; ; pause = Shorter(pause * 2, LongestPause))
+        {
+            if (slots.CurrentCount == 0 && target.Report.Step != FillStep.Failed)
+            {
+                target.Show(FillStep.Waiting, 0, 0, $"Its node is filling {options.Source.MaxFills} other volumes.");
+            }
+
+            await slots.WaitAsync(token);
+            (long start, long doneBefore) = (time.GetTimestamp(), target.Report.DoneBytes);
+            FillException failure;
+            try
+            {
+                if (await target.IsWantedAsync(token))
+                {
+                    await CopyAsync(primary, target, request, token);
+                    await target.FinishAsync(token);
+                    log.Filled(request.Volume.Uid);
+                }
+
+                primary.DeleteDownloads();
+                return;
+            }
+            catch (Exception e) when (!token.IsCancellationRequested)
+            {
+                // The sources turn their own errors into a FillException. Any other one is from this node or the record.
+                failure = e as FillException ?? new($"The agent of {options.NodeName} failed, and retries: {e.Message}", e);
+            }
+            finally
+            {
+                slots.Release();
+            }
+
+            if (logged != failure.Message)
+            {
+                log.FillInterrupted(request.Volume.Uid, Printable.Of(logged = failure.Message));
+            }
+
+            pause = target.Report.DoneBytes > doneBefore ? FirstPause : pause;
+            target.Failed(failure);
+            await Task.Delay(pause + (time.GetElapsedTime(start) * (failure.RejectsContent ? RejectionPauseFactor : 0)), time, token);
+        }
+    }
+
+    private Task CopyAsync(FillablePrimary primary, FillTarget target, FillRequest request, CancellationToken token) =>
+        request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
+        : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)
+        : Uri.TryCreate(request.Url, UriKind.Absolute, out Uri? url)
+            ? new HttpImage(target, url, primary, addresses, options.Source.Timeout).CopyAsync(token)
+        : throw new FillException("The URL is malformed. Correct it.");
+
+    private async Task CopyExportAsync(FillTarget target, string uri, CancellationToken token)
+    {
+        await using NbdClientDevice export = await ConnectAsync(uri, token);
+        await using CancellationTokenRegistration stopping = token.Register(export.Abort);
+
+        // NBD has no validator. Only a checksum detects an export that changed between two attempts.
+        string version = VolumeFill.IdOf(FormattableString.Invariant($"{export.LengthBytes}"));
+        target.Inspect(version);
+        if (export.LengthBytes == 0)
+        {
+            throw new FillException("The NBD export is empty. Correct the URI.");
+        }
+
+        await target.CopyAsync(export, version, _ => new("A read of the NBD export failed. Check its server. The copy resumes."), token);
+        await target.VerifyDiskAsync(export.LengthBytes, token);
+    }
+
+    private async Task<NbdClientDevice> ConnectAsync(string uri, CancellationToken token)
+    {
+        try
+        {
+            NbdEndpoint named = NbdEndpoint.Parse(uri) is { Host: not null, UseTls: false } tcp ? tcp : throw new FormatException();
+            IPAddress[] allowed = await addresses.ResolveAsync(named.Host!, named.Port, token);
+            for (int i = 0; ; i++)
+            {
+                try
+                {
+                    NbdEndpoint endpoint = NbdEndpoint.Tcp(allowed[i].ToString(), named.Port, named.ExportName);
+                    NbdClientOptions client = new() { Endpoint = endpoint, RequestTimeout = options.Source.Timeout };
+                    return await NbdClient.ConnectAsync(client, token);
+                }
+                catch (NbdClientException e) when (e.Kind == NbdClientErrorKind.Unreachable && i + 1 < allowed.Length)
+                {
+                }
+            }
+        }
+        catch (Exception e) when (e is not FillException && !token.IsCancellationRequested)
+        {
+            throw new FillException(
+                e switch
+                {
+                    FormatException => "The URI must be nbd://HOST[:PORT][/EXPORT]. Correct it.",
+                    NbdClientException { Kind: NbdClientErrorKind.Refused } =>
+                        "The NBD export does not exist, or its server denies access. Check the export's name.",
+                    NbdClientException { Kind: NbdClientErrorKind.Tls } => "The NBD server requires TLS. Use an https:// URL instead.",
+                    NbdClientException { Kind: NbdClientErrorKind.Unreachable } =>
+                        "The NBD server is unreachable from the primary's node. Check the URI and the network.",
+                    _ => "The server does not answer with valid NBD. Check the URI.",
+                },
+                e);
+        }
+    }
+
+    private async Task CopyVolumeAsync(ReplicaSpec own, FillTarget target, FillRequest request, CancellationToken token)
+    {
+        await using NbdClientDevice source = await OpenVolumeAsync(own, request, token);
+        await using CancellationTokenRegistration stopping = token.Register(source.Abort);
+        FillException changed = FillException.Waiting("The source was used or moved during the copy, so the copy starts again.");
+        await target.CopyAsync(source, VolumeFill.IdOf(source.Export.Description), _ => changed, token);
+        await using NbdClientDevice afterwards = await OpenVolumeAsync(own, request, token);
+        if (afterwards.Export.Description != source.Export.Description)
+        {
+            throw changed;
+        }
+    }
+
+    private async Task<NbdClientDevice> OpenVolumeAsync(ReplicaSpec own, FillRequest request, CancellationToken token)
+    {
+        try
+        {
+            ReplicaSpec source = own with { Namespace = request.SourceNamespace, Name = request.SourceName, Uid = request.SourceUid };
+            VolumeRecord record = await records.Of(source).ReadAsync(token) ?? throw new IOException("it has no disk yet");
+            string export = FillablePrimaries.ExportNameOf(source.Uid, options.NodeName, own);
+            return await links.OpenExportAsync(record.Primary, export, options.Source.Timeout, token);
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            throw FillException.Waiting($"The source volume {request.SourceName} cannot be copied now: {e.Message}", e);
+        }
+    }
+
+    private static string? FaultOf(FillRequest request) =>
+        new[] { request.Url, request.Nbd, request.SourceUid }.Count(s => s.Length > 0) != 1
+            ? "expected exactly one of url, nbd and source_uid"
+        : request.Checksum.Length > 0 && request.Checksum.Split(':') is not ["sha256" or "sha512", _]
+            ? "checksum: expected sha256:HEX or sha512:HEX"
+        : request.SourceUid.Length > 0 && !new[] { request.SourceUid, request.SourceNamespace, request.SourceName }.All(VolumeRules.IsName)
+            ? "source_uid, source_namespace and source_name: expected 1-63 of [a-z0-9-]"
+        : null;
+
+    private static TimeSpan Shorter(TimeSpan first, TimeSpan second) => first < second ? first : second;
+}

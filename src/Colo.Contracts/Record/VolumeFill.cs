@@ -1,0 +1,32 @@
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Colo.Contracts;
+
+/// <summary>
+/// The record's part about filling a volume from spec.source. The primary must change it by compare-and-swap before it writes anything, so
+/// no fill can begin after the control plane has completed one.
+/// </summary>
+public sealed record VolumeFill
+{
+    /// <summary>The primary changes Pending to Copied. The operator changes Copied to Complete, which is final.</summary>
+    public FillState State { get; init; } = FillState.Pending;
+
+    /// <summary>Hash of the spec.source that is copied. Only the operator changes it.</summary>
+    public string Source { get; init; } = "";
+
+    /// <summary>UID of the volume that is copied, if any. That volume lets this volume's primary read it.</summary>
+    public string SourceUid { get; init; } = "";
+
+    /// <summary>Hash of what identifies the content of the source, such as its ETag. Another version restarts the copy.</summary>
+    public string Version { get; init; } = "";
+
+    /// <summary>The disk is filled and flushed up to this offset. An interrupted copy resumes here.</summary>
+    public long Bytes { get; init; }
+
+    public static string IdOf(params ReadOnlySpan<string?> parts) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', parts))).AsSpan(..16));
+
+    /// <summary>Forgets the progress, unless the fill is complete.</summary>
+    public VolumeFill Restarted() => State == FillState.Complete ? this : new() { Source = Source, SourceUid = SourceUid };
+}

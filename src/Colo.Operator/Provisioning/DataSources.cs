@@ -1,0 +1,138 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Options;
+using Grpc.Core;
+using k8s;
+using k8s.Models;
+
+namespace Colo.Operator.Provisioning;
+
+/// <summary>Looks up what a claim or a volume names as its source. It only ever looks in the namespace of that claim or volume.</summary>
+internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
+{
+    /// <summary>The volume's failover waits for a look-up.</summary>
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(3);
+
+    private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time) { RequestTimeout = RequestTimeout };
+    private readonly ResourceClient<ImageSource> images = new(api, StorageResources.ImageSources, time);
+    private readonly ResourceClient<V1PersistentVolume> persistentVolumes =
+        new(api, StorageResources.PersistentVolumes, time) { RequestTimeout = RequestTimeout };
+
+    public static bool IsImage(ClaimSource? source) =>
+        source is { ApiGroup: ReplicatedVolume.Group } && source.Kind == StorageResources.ImageSources.Kind;
+
+    /// <summary>Returns the volume that spec.source names, or null if none is needed.</summary>
+    public async Task<SourceVolume?> OfVolumeAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
+    {
+        if (volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } })
+        {
+            return null;
+        }
+
+        try
+        {
+            return volume.Value.Spec.Source switch
+            {
+                { Volume: { } name } => Find(new(volume.Key.Namespace, name)),
+                { Pvc: not null } when !options.Csi => SourceVolume.Missing("spec.source.pvc needs the chart's value csi.enabled."),
+                { Pvc: { } name } =>
+                    Find(new(options.Namespace, (await BoundToAsync(new(volume.Key.Namespace, name), token)).VolumeName()!)),
+                _ => null,
+            };
+        }
+        catch (RpcException e)
+        {
+            return SourceVolume.Missing(e.Status.Detail);
+        }
+        catch (ApiException e)
+        {
+            return SourceVolume.Missing($"The source claim cannot be read, which is retried: {e.Message}");
+        }
+    }
+
+    /// <summary>Returns spec.source for the volume of a claim.</summary>
+    /// <param name="filesystem">Null for a block volume.</param>
+    /// <exception cref="RpcException">The source is missing or does not suit the claim.</exception>
+    public async Task<SourceSpec> OfClaimAsync(Resource<Claim> claim, string? filesystem, CancellationToken token)
+    {
+        if (claim.Value.Spec.Source is not { } source)
+        {
+            return new();
+        }
+
+        if (source.Namespace is { Length: > 0 } other && other != claim.Key.Namespace)
+        {
+            throw CsiError.Invalid($"The source is in another namespace. Create the claim in the namespace {other}, or copy the source.");
+        }
+
+        // Kubernetes accepts any text as the name, and it becomes part of a URL.
+        if (VolumeRules.Broken(new() { Pvc = source.Name }) is not null)
+        {
+            throw CsiError.Invalid("The source's name is invalid. Create the claim again with the name of an object in its namespace.");
+        }
+
+        ObjectKey key = new(claim.Key.Namespace, source.Name);
+        return IsImage(source) ? await OfImageAsync(key, filesystem, token)
+            : source is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } ? await OfCloneAsync(key, filesystem, token)
+            : throw CsiError.Invalid(VolumeOrder.NoSnapshot);
+    }
+
+    private async Task<SourceSpec> OfImageAsync(ObjectKey key, string? filesystem, CancellationToken token)
+    {
+        // A tenant must not choose the bytes that the node's kernel parses as a filesystem.
+        if (filesystem is not null)
+        {
+            throw CsiError.Invalid("A claim with an ImageSource needs volumeMode Block. Create it again with that mode.");
+        }
+
+        if (await images.FindAsync(key, token) is not { Value.Spec: { } image })
+        {
+            throw CsiError.Of(StatusCode.NotFound, $"The ImageSource {key} does not exist. Create it in the namespace of the claim.");
+        }
+
+        SourceSpec source = new() { Url = image.Url, Nbd = image.Nbd, Checksum = image.Checksum };
+        return (source.IsEmpty ? "spec needs url or nbd" : VolumeRules.Broken(source)) is { } fault
+            ? throw CsiError.Of(StatusCode.FailedPrecondition, $"The ImageSource {key} is invalid: {fault}. Correct it.")
+            : source;
+    }
+
+    private async Task<SourceSpec> OfCloneAsync(ObjectKey key, string? filesystem, CancellationToken token)
+    {
+        V1PersistentVolume persistent = await BoundToAsync(key, token);
+        string? found = persistent.Spec.VolumeMode == "Block" ? null
+            : persistent.Spec.Csi.FsType is { Length: > 0 } type ? type
+            : Csi.VolumeCapabilities.Ext4;
+        return found == filesystem
+            ? new() { Volume = persistent.VolumeName() }
+            : throw CsiError.Invalid(
+                $"The source claim {key} has {found ?? "volumeMode Block"}, and this claim has {filesystem ?? "volumeMode Block"}. "
+                + "Create it again with the volumeMode and the fstype of its source.");
+    }
+
+    private async Task<V1PersistentVolume> BoundToAsync(ObjectKey key, CancellationToken token)
+    {
+        if (await claims.FindAsync(key, token) is not { } claim)
+        {
+            throw CsiError.Of(
+                StatusCode.NotFound, $"The source claim {key} does not exist. Create it, or name a claim of the same namespace.");
+        }
+
+        // A tenant can write the name of any PersistentVolume into a claim. Only the reference back proves the binding.
+        if (VolumeRules.Broken(new() { Pvc = claim.Value.Spec.VolumeName }) is not null
+            || await persistentVolumes.FindAsync(new("", claim.Value.Spec.VolumeName), token) is not { Value: var persistent }
+            || persistent.Spec.ClaimRef?.Uid != claim.Uid)
+        {
+            throw CsiError.Of(StatusCode.Unavailable, $"The source claim {key} is not bound. The copy starts when it has a volume.");
+        }
+
+        return persistent.VolumeName() is not null
+            ? persistent
+            : throw CsiError.Invalid($"The source claim {key} belongs to another driver. Copy its data with a pod instead.");
+    }
+
+    private SourceVolume Find(ObjectKey key) => cluster.Volume(key) is { IsBeingDeleted: false } found
+        ? new(key.Namespace, key.Name, found.Uid)
+        : SourceVolume.Missing($"The source volume {key} does not exist. Create it, or name another source of the same namespace.");
+}

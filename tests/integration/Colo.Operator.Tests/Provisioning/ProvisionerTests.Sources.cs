@@ -1,0 +1,115 @@
+using System.Text.Json.Nodes;
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Nbd.Client;
+using Colo.Testing;
+using static Colo.Operator.Tests.Provisioning.StorageCluster;
+
+namespace Colo.Operator.Tests.Provisioning;
+
+// Claims and volumes that are filled from a source.
+public sealed partial class ProvisionerTests
+{
+    private const string Block = """ "volumeMode": "Block" """;
+
+    private static CancellationToken Token => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task A_claim_is_bound_when_its_image_is_copied_and_its_Events_explain_each_obstacle()
+    {
+        const string images = "/apis/colo.dev/v1alpha1/namespaces/default/imagesources";
+        await using ImageServer server = new();
+        byte[] content = ImageServer.Content(3 << 20);
+        await CreateClaimAsync(
+            claim: $$"""{{Block}}, "dataSourceRef": {"apiGroup": "colo.dev", "kind": "ImageSource", "name": "{{name}}"}""");
+        await EventAsync(name, $"The ImageSource default/{name} does not exist");
+
+        await cluster.CreateAsync(
+            images,
+            $$"""
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "ImageSource", "metadata": {"name": "{{name}}"},
+             "spec": {"url": "{{server.UrlOf("image")}}", "checksum": "{{ImageServer.ChecksumOf([])}}"} }
+            """);
+        await EventAsync(name, "The image does not exist (HTTP 404)");
+        server.Add("image", content);
+        await EventAsync(name, "The checksum is wrong");
+        (await cluster.Colo.ConditionAsync(volume, "Ready", "reason")).ShouldBe("FillFailed");
+        (await cluster.FindAsync(PersistentVolume)).ShouldBeNull();
+
+        await cluster.PatchAsync($"{images}/{name}", $$"""{"spec": {"checksum": "{{ImageServer.ChecksumOf(content)}}"} }""");
+        await BoundAsync();
+        await ShouldStartWithAsync(volume, content);
+        (await Should.ThrowAsync<InvalidOperationException>(cluster.PatchAsync(Volume, """{"spec": {"source": {"checksum": null} } }""")))
+            .Message.ShouldContain("cannot be changed after the volume was filled");
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public async Task A_clone_waits_while_its_source_is_in_use_and_gets_its_last_write(string letter)
+    {
+        await CreateClaimAsync(Late, Block);
+        await SelectNodeAsync(cluster.Colo.Node("a"));
+        await BoundAsync();
+        (byte[] content, string clone) = (ImageServer.Content(3 << 20), name + "-clone");
+        string cloned;
+        await using (NbdClientDevice guest = await ConnectAsync(volume))
+        {
+            string source = $$"""{{Block}}, "dataSource": {"kind": "PersistentVolumeClaim", "name": "{{name}}"}""";
+            cloned = "pvc-" + (await cluster.CreateAsync(Claims, ClaimJson(clone, "32Mi", source)))["metadata"]!["uid"];
+            await cluster.PatchAsync(
+                $"{Claims}/{clone}",
+                $$"""{"metadata": {"annotations": {"volume.kubernetes.io/selected-node": "{{cluster.Colo.Node(letter)}}"} } }""");
+            await EventAsync(clone, "it is in use. Stop the pod or guest");
+            (await guest.WriteAsync(0, content)).ShouldBe(BlockStatus.Ok);
+        }
+
+        await PhaseAsync($"{Claims}/{clone}", "Bound");
+        await ShouldStartWithAsync(cloned, content);
+    }
+
+    [Fact]
+    public async Task Nothing_is_copied_from_the_volume_of_another_namespace()
+    {
+        await CreateClaimAsync();
+        await BoundAsync();
+        string own = $"/api/v1/namespaces/{Namespace}/persistentvolumeclaims";
+        string source = $$""" "dataSource": {"kind": "PersistentVolumeClaim", "name": "{{name}}"} """;
+
+        await cluster.CreateAsync(own, ClaimJson(name + "-thief", "16Mi", source));
+        await cluster.Colo.CreateVolumeAsync(name, $"size: 16Mi, source: {{pvc: {name}}}");
+        await EventAsync(name + "-thief", $"The source claim {Namespace}/{name} does not exist");
+        await EventAsync(name, $"The source claim {Namespace}/{name} does not exist");
+
+        // This claim names the victim's PersistentVolume, which is not bound to it.
+        await cluster.CreateAsync(own, ClaimJson(name, "16Mi", $$""" "volumeName": "{{volume}}" """));
+        await EventAsync(name + "-thief", "is not bound");
+        await EventAsync(name, $"The source claim {Namespace}/{name} is not bound");
+
+        // The agent of a volume that waits for its fill asks for another source than its record names.
+        ReplicatedVolume victim = await ReadVolumeAsync();
+        JsonNode thief = await cluster.Colo.VolumeAsync(name);
+        string export = $"copy/{victim.Metadata.Uid}/{thief["status"]!["currentPrimary"]}/{Namespace}/{name}/{thief["metadata"]!["uid"]}";
+        string address = cluster.Colo.Agents[victim.Status!.CurrentPrimary].ReplicationAddress;
+        (await Should.ThrowAsync<NbdClientException>(NbdClient.ConnectAsync($"nbd://{address}/{export}", Token))).Message
+            .ShouldContain("is being filled from it");
+
+        await cluster.CreateAsync(Claims, ClaimJson(name + "-raw", "16Mi", $"{Block}, {source}"));
+        await EventAsync(name + "-raw", "has ext4, and this claim has volumeMode Block");
+        foreach (string path in new[] { $"{own}/{name}", $"{own}/{name}-thief", $"{Claims}/{name}-raw", $"{VolumesPath}/{name}" })
+        {
+            await cluster.DeleteAsync(path);
+        }
+    }
+
+    private async Task<NbdClientDevice> ConnectAsync(string volumeName) =>
+        await NbdClient.ConnectAsync((await cluster.Colo.StatusAsync(volumeName, "endpoint.uri"))!, Token);
+
+    private async Task ShouldStartWithAsync(string volumeName, byte[] expected)
+    {
+        await using NbdClientDevice guest = await ConnectAsync(volumeName);
+        byte[] found = new byte[expected.Length];
+        (await guest.ReadAsync(0, found)).ShouldBe(BlockStatus.Ok);
+        found.AsSpan().CommonPrefixLength(expected).ShouldBe(expected.Length);
+    }
+}
