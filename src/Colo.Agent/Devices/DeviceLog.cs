@@ -32,4 +32,7 @@ internal static partial class DeviceLog
 
     [LoggerMessage(1709, LogLevel.Warning, "volumes may stall if this node runs short of memory: {Reason}")]
     public static partial void MemoryNotProtected(this ILogger log, string reason);
+
+    [LoggerMessage(1715, LogLevel.Warning, "volume {Volume}: the filesystem keeps the size of its source until the next stage: {Reason}")]
+    public static partial void CopyNotGrown(this ILogger log, string volume, string reason);
 }

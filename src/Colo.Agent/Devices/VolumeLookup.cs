@@ -26,6 +26,9 @@ internal sealed class VolumeLookup(ClusterAccess cluster) : IVolumeLookup
         return volume.TryGetProperty("status", out JsonElement status) && status.TryGetProperty("size", out JsonElement size)
             && ByteQuantity.TryParse(size.ToString(), out ByteQuantity length)
                 ? new(cluster.Namespace, name, volume.GetProperty("metadata").GetProperty("uid").GetString()!, length.Bytes, access, 0)
+                {
+                    IsCopy = status.TryGetProperty("recordFill", out _),
+                }
                 : throw Error(
                     StatusCode.Unavailable,
                     $"Volume {name} has no disk yet. See: kubectl describe replicatedvolume -n {cluster.Namespace} {name}");

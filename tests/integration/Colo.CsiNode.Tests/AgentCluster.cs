@@ -47,7 +47,7 @@ public sealed class AgentCluster : IAsyncLifetime
 
     /// <summary>Creates a volume, and a pod on node "a" that uses its claim.</summary>
     /// <param name="primary">The node of the primary.</param>
-    internal async Task<Claim> CreateAsync(string kind, string primary = "a", long? mebibytes = null)
+    internal async Task<Claim> CreateAsync(string kind, string primary = "a", long? mebibytes = null, string source = "")
     {
         string name = Claim.NewName();
         await Cluster.Admin.ApplyAsync(
@@ -60,6 +60,7 @@ public sealed class AgentCluster : IAsyncLifetime
               mode: HighAvailability
               placement: {primaryNode: {{Cluster.Node(primary)}} }
               failover: {policy: Manual}
+              source: { {{source}} }
             ---
             apiVersion: v1
             kind: Pod

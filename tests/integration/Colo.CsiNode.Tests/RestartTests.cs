@@ -141,6 +141,23 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
     }
 
     [Fact]
+    public async Task A_larger_clone_waits_for_the_pod_of_its_source_and_gets_a_grown_filesystem()
+    {
+        Claim source = await cluster.CreateAsync("xfs");
+        await source.StartPodAsync();
+        Task<Claim> cloning = cluster.CreateAsync("xfs", primary: "b", mebibytes: 512, source: $"volume: {source.Name}");
+        await cluster.Cluster["b"].LoggedAsync("it is in use");
+        await source.WriteAsync("last");
+        await source.StopPodAsync();
+
+        Claim clone = await cloning;
+        await clone.StartPodAsync();
+        (await clone.ReadAsync()).ShouldBe("last");
+        (await clone.StatsAsync()).Usage[0].Total.ShouldBeGreaterThan(400 << 20);
+        await clone.StopPodAsync();
+    }
+
+    [Fact]
     public async Task A_raw_device_and_its_read_only_view_grow_and_keep_their_size_in_the_next_agent()
     {
         const long Size = 96 << 20;

@@ -18,6 +18,9 @@ public sealed record FrontSpec(string Namespace, string Name, string Uid, long L
     /// The front stores there which cache holds its unflushed writes, so that a resumed front detects their loss. Null: it stores nothing.
     /// </summary>
     public string? CacheFile { get; init; }
+
+    /// <summary>The volume was filled from a source, whose filesystem may be smaller than this disk.</summary>
+    public bool IsCopy { get; init; }
 }
 
 /// <summary>
