@@ -34,6 +34,7 @@ public sealed class NodeReport(
             BootId = BootId.Current,
             Started = identity.Started.ToTimestamp(),
             ApiLevel = AgentApiLevel.Current,
+            CanFill = true,
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,
             FreeVolumes = Math.Max(0, options.Limits.MaxVolumes - volumes.Count),

@@ -19,6 +19,12 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     public async Task<ActionOutcome> DoAsync(VolumeAction action, VolumeObservation seen, CancellationToken token)
     {
+        if (action is VolumeAction.PreparePrimary or VolumeAction.PrepareSecondary or VolumeAction.Fill
+            && seen.Record is { AwaitsFill: true } && seen.Agents.GetValueOrDefault(NodeOf(action)!) is { Status.CanFill: false } older)
+        {
+            return ActionOutcome.Failure($"the agent of {older.Node} is too old to fill a volume. Upgrade it");
+        }
+
         try
         {
             return action switch
@@ -243,15 +249,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             SourceNamespace = action.Volume?.Namespace ?? "",
             SourceName = action.Volume?.Name ?? "",
         };
-        try
-        {
-            await Client(action.Node).FillAsync(request, Options(token));
-            return ActionOutcome.Success($"{action.Node} fills the volume");
-        }
-        catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
-        {
-            return ActionOutcome.Failure($"the agent of {action.Node} is too old to fill a volume. Upgrade it");
-        }
+        await Client(action.Node).FillAsync(request, Options(token));
+        return ActionOutcome.Success($"{action.Node} fills the volume");
     }
 
     private async Task<ActionOutcome> CheckAsync(VolumeAction.CheckCandidate action, VolumeObservation seen, CancellationToken token)

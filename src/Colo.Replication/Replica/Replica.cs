@@ -103,7 +103,7 @@ public sealed partial class Replica
         }
     }
 
-    private GuardedRecordStore RecordsOf(ReplicaSpec spec) => new(environment.RecordsOf(spec), metadata);
+    private GuardedRecordStore RecordsOf(ReplicaSpec spec) => new(environment.RecordsOf(spec), metadata, environment.NodeName);
 
     private PrimaryRole RequirePrimary() => primary ?? throw NotServing();
 

@@ -200,7 +200,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
         VolumeRecord? record = await ReadRecordAsync(token);
         for (int conflicts = 0; conflicts < MaxConflicts && record is not null && IsWanted(record); conflicts++)
         {
-            RecordChange change = await records.TryReplaceAsync(record, record with { Fill = next }, token);
+            RecordChange change = await OrWaitAsync(records.TryReplaceAsync(record, record with { Fill = next }, token));
             if (change.Done)
             {
                 saved = next;
@@ -214,7 +214,20 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     }
 
     private async Task<VolumeRecord> ReadRecordAsync(CancellationToken token) =>
-        await records.ReadAsync(token) ?? throw FillException.Waiting("The volume has no record.");
+        await OrWaitAsync(records.ReadAsync(token)) ?? throw FillException.Waiting("The volume has no record.");
+
+    /// <summary>An outage of the record's store must not look like an I/O error of the download, which deletes it.</summary>
+    private static async Task<T> OrWaitAsync<T>(Task<T> call)
+    {
+        try
+        {
+            return await call;
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            throw FillException.Waiting($"The volume's record is unavailable: {e.Message}", e);
+        }
+    }
 
     private bool IsWanted(VolumeRecord record) =>
         record.Term == request.Volume.Term && record.Fill is { State: FillState.Pending } fill

@@ -62,7 +62,7 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
                 offset += chunk.Length;
             }
         }
-        catch (FillException e) when (e.InnerException is IOException or OperationCanceledException)
+        catch (FillException e) when (e is { Step: FillStep.Failed, InnerException: IOException or OperationCanceledException })
         {
             await target.SaveProgressAsync(offset, token);
             throw;

@@ -7,7 +7,7 @@ namespace Colo.Replication;
 /// (a restored old copy) or another ID throws <see cref="InvalidDataException"/>, so the replica waits until the operator has repaired the
 /// record.
 /// </summary>
-public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetadata metadata) : IVolumeRecordStore
+public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetadata metadata, string node) : IVolumeRecordStore
 {
     public string Location => records.Location;
 
@@ -62,12 +62,20 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         });
     }
 
-    /// <summary>A former primary and an outdated secondary may hold only a part of the fill.</summary>
-    private static FillState FillOf(StoredReplica known, VolumeRecord record) =>
-        record.Fill is { State: FillState.Complete } && record.Term == known.Spec.Term
-        && (known.Spec.Role == Role.Primary || record.SecondaryState == SecondaryState.InSync)
-            ? FillState.Complete
-            : known.Fill;
+    private FillState FillOf(StoredReplica known, VolumeRecord record)
+    {
+        bool isPrimary = record.Term == known.Spec.Term && record.Primary == node;
+        bool isSecondary = record.Term == known.Spec.Term && record.Secondary == node;
+        bool isInSync = record.SecondaryState == SecondaryState.InSync;
+        if (record.AwaitsFill)
+        {
+            // An older agent stored nothing. An outdated secondary is about to be overwritten with a disk that is not filled.
+            return known.Fill == FillState.Unspecified || (isSecondary && !isInSync) ? FillState.Pending : known.Fill;
+        }
+
+        // A former primary, and an outdated or replaced secondary, may hold only a part of the fill.
+        return record.Fill is not null && (isPrimary || (isSecondary && isInSync)) ? FillState.Complete : known.Fill;
+    }
 
     /// <summary>An older version writes a record file without the ID.</summary>
     private static string IdOf(StoredReplica known, VolumeRecord record) => record.RecordId.Length > 0 ? record.RecordId : known.RecordId;

@@ -33,7 +33,8 @@ internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetad
             using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
             try
             {
-                record = await new GuardedRecordStore(environment.RecordsOf(spec), metadata).ReadAsync(limit.Token);
+                record = await new GuardedRecordStore(environment.RecordsOf(spec), metadata, environment.NodeName)
+                    .ReadAsync(limit.Token);
             }
             catch (Exception e) when (e is IOException or InvalidDataException
                 || (e is OperationCanceledException && !token.IsCancellationRequested))

@@ -21,7 +21,8 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
         try
         {
-            return await new GuardedRecordStore(environment.RecordsOf(spec), metadata).ReadAsync(limit.Token) is { } record
+            return await new GuardedRecordStore(environment.RecordsOf(spec), metadata, environment.NodeName)
+                .ReadAsync(limit.Token) is { } record
                 && record.Primary != node
                 && (record.Term != spec.Term || record.Secondary != node || record.SecondaryState != SecondaryState.InSync);
         }

@@ -80,6 +80,7 @@ public sealed class PrimaryRole
         ReplicaObserver observer = new(environment.Logs.CreateLogger<PrimaryReplica>(), spec.Uid, spec.Term);
         ReplicaLimits limits = environment.Limits;
         LineageRecord before = lineage.Record;
+        GuardedRecordStore records = new(environment.RecordsOf(spec), metadata, environment.NodeName);
         PrimaryReplica replica = await PrimaryReplica.OpenAsync(
             new()
             {
@@ -104,7 +105,7 @@ public sealed class PrimaryRole
             },
             storage.Device,
             new RecordArbiter(
-                new GuardedRecordStore(environment.RecordsOf(spec), metadata),
+                records,
                 spec.Uid,
                 environment.Logs.CreateLogger<RecordArbiter>(),
                 () => metadata.Current.HighestTerm),
@@ -115,7 +116,7 @@ public sealed class PrimaryRole
         try
         {
             IGuestExport guest = await environment.ServePrimaryAsync(new(
-                spec, replica, new GuardedRecordStore(environment.RecordsOf(spec), metadata), metadata.Current.Generation, before)
+                spec, replica, records, metadata.Current.Generation, before)
             {
                 AwaitsFill = () => metadata.Known is { Fill: FillState.Pending },
                 Directory = Path.GetDirectoryName(files.Disk) ?? "",

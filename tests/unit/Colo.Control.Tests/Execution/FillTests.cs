@@ -89,6 +89,24 @@ public sealed class FillTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_download_is_kept_while_the_record_is_unavailable()
+    {
+        new Random(1).NextBytes(content.AsSpan(3 * MiB, MiB));
+        server.StopsAt = MiB + 5;
+        Use(new() { Url = server.Add("qcow2", await Qcow2Async("-c")) });
+        await volume.UntilAsync(o => o.Status.Fill?.Done.Bytes == MiB && o.Plan!.IsInSync, "a part is downloaded");
+
+        using (File.Open(Path.ChangeExtension(volume.Records.Path, "lock"), FileMode.Open, FileAccess.ReadWrite, FileShare.None))
+        {
+            server.Recover();
+            await Primary.LoggedAsync("record is unavailable: ");
+            Directory.GetFiles(Path.GetDirectoryName(Primary.DiskPath(Uid))!, "download-*").ShouldHaveSingleItem();
+        }
+
+        await ShouldHoldAsync(content);
+    }
+
+    [Fact]
     public async Task An_unusable_source_is_explained_and_leaves_nothing_once_it_is_corrected()
     {
         byte[] larger = ImageServer.Content(15 * MiB, seed: 2);
