@@ -48,7 +48,11 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.FailedPrecondition, $"The filesystem is no longer mounted at {state.StagingPath}. Restart the pod.");
         }
 
-        await (state.Filesystem == VolumeCapabilities.Xfs ? tools.GrowXfsAsync(state.StagingPath) : tools.GrowExt4Async(device));
+        // If the filesystem covered the place of the mark, the content of a file could make the next stage format the volume.
+        long filesystemBytes = new FormatMark(volume.Disk, state.Front.Uid).FilesystemBytes;
+        await (state.Filesystem == VolumeCapabilities.Xfs
+            ? tools.GrowXfsAsync(state.StagingPath, filesystemBytes)
+            : tools.GrowExt4Async(device, filesystemBytes));
         return state.Front.LengthBytes;
     }
 

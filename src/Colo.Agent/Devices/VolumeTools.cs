@@ -86,9 +86,9 @@ internal sealed class VolumeTools(string socketPath, string key)
     }
 
     /// <summary>The filesystem must be mounted. The kernel then grows it through its journal.</summary>
-    public async Task GrowExt4Async(LoopDevice device)
+    public async Task GrowExt4Async(LoopDevice device, long lengthBytes)
     {
-        ToolReply reply = await TryRunAsync("resize2fs", device.Path);
+        ToolReply reply = await TryRunAsync("resize2fs", device.Path, string.Create(CultureInfo.InvariantCulture, $"{lengthBytes >> 10}K"));
         if (reply.ExitCode != 0 && reply.Error.Contains("Permission denied", StringComparison.Ordinal))
         {
             throw Error(
@@ -100,7 +100,11 @@ internal sealed class VolumeTools(string socketPath, string key)
         Require("resize2fs", reply);
     }
 
-    public Task GrowXfsAsync(string path) => RunAsync("xfs_growfs", "-d", path);
+    public async Task GrowXfsAsync(string path, long lengthBytes)
+    {
+        long blockBytes = long.Parse(await RunAsync("stat", "--file-system", "--format=%S", path), CultureInfo.InvariantCulture);
+        await RunAsync("xfs_growfs", "-D", (lengthBytes / blockBytes).ToString(CultureInfo.InvariantCulture), path);
+    }
 
     public async Task BindDirectoryAsync(string source, string target, bool isReadOnly)
     {

@@ -130,6 +130,8 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         await expanding;
 
         await Node.RunAsync($"fallocate --length 350m {claim.Target()}/large");
+        (await Node.RunAsync($"xfs_growfs -n {claim.Target()}"))
+            .ShouldContain($"blocks={((512 << 20) - (256 << 10)) / 4096},", customMessage: "no file can reach the format mark");
         await claim.StopPodAsync();
 
         async Task ExpandAsync()
