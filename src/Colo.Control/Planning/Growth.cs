@@ -9,6 +9,11 @@ namespace Colo.Control;
 /// <param name="Actions">Empty if the growth must wait or is impossible.</param>
 internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Actions)
 {
+    /// <summary>A secondary that cannot grow must not prevent its own replacement or rebuild.</summary>
+    public bool GoesBefore(VolumeState state) => state is VolumeState.Replacing or VolumeState.Rebuilding
+        ? Actions.Any(a => a is VolumeAction.ReplaceRecord or VolumeAction.Grow { Role: not Role.Secondary })
+        : Actions.Length > 0;
+
     /// <summary>Null if the primary and a reachable secondary have the wanted size.</summary>
     /// <param name="mayAct">False: the primary does not serve, or a change of primary has priority.</param>
     public static Growth? Of(VolumeInput input, VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, bool mayAct)
@@ -20,6 +25,7 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
 
         ByteQuantity reached = new(Math.Max(input.DiskSize?.Bytes ?? 0, record.MinSizeBytes));
         ObservedReplica[] copies = secondary is { Answers: true, PoolFailingFor: null } ? [primary, secondary] : [primary];
+        copies = [.. copies.Select(c => c with { MaxSizeBytes = input.MaxSizeOf(c) })];
         ObservedReplica[] smaller = [.. copies.Where(c => c.SizeBytes > 0 && c.SizeBytes < reached.Bytes)];
         mayAct &= primary.State is ReplicaState.Prepared or ReplicaState.Degraded or ReplicaState.Syncing or ReplicaState.Running;
         if (smaller.Length > 0)

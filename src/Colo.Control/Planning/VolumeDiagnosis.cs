@@ -203,7 +203,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         string wanted = input.Spec.Placement.PrimaryNode;
         return this with
         {
-            State = Growth is { Actions.Length: > 0 } ? VolumeState.Growing : State,
+            State = Growth?.GoesBefore(State) == true ? VolumeState.Growing : State,
             Underlying = State,
             Unapplied = (Growth?.Progress ?? SpecValidation.WithoutEffect(input.Spec, input.Nodes)) is { } ignored ? ignored
                 : ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])

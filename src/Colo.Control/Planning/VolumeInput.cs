@@ -75,6 +75,12 @@ public sealed record VolumeInput(
 
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);
 
+    /// <summary>The size to which a copy can grow. Unlike its agent, the candidates know the space that other volumes reserved.</summary>
+    public long? MaxSizeOf(ObservedReplica copy) =>
+        copy.MaxSizeBytes is { } maxBytes && Facts(copy.Node)?.Pools.GetValueOrDefault(Spec.StoragePool) is { } pool
+            ? Math.Min(maxBytes, copy.SizeBytes + Math.Clamp(pool.FreeBytes, 0, VolumeRules.MaxSizeBytes))
+            : copy.MaxSizeBytes;
+
     private ByteQuantity? SizeUpTo(long maxBytes) =>
         Nodes.Where(n => n.SizeBytes <= maxBytes && n.SizeBytes % VolumeRules.GrainBytes == 0 && ReportTrust.MayBeNamed(this, n.Node))
             .Select(n => n.SizeBytes).DefaultIfEmpty().Max() is var largest && largest > (DiskSizeBefore?.Bytes ?? 0)

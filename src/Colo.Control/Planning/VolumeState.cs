@@ -45,6 +45,13 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
         _ => Enumerable.Empty<string>(),
     });
 
+    /// <summary>The larger size that the actions write into the record, or null.</summary>
+    public long? GrowsToBytes =>
+        State == VolumeState.Growing && Actions is [VolumeAction.ReplaceRecord replace]
+        && replace.Next.MinSizeBytes > replace.Expected.MinSizeBytes
+            ? replace.Next.MinSizeBytes
+            : null;
+
     /// <summary>Both copies are equal and attached: they can be checkpointed and compared.</summary>
     public bool IsInSync => State is VolumeState.Protected or VolumeState.CheckpointMissing;
 

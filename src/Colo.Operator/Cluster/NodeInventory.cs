@@ -19,6 +19,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     private readonly Lock guard = new();
 
     private readonly Dictionary<(string Node, string Uid), (ReplicatedVolumeSpec Spec, long Since)> reservations = [];
+
+    /// <summary>Growths that the cached records may not show yet, by UID.</summary>
+    private readonly Dictionary<string, (long SizeBytes, long Since)> growths = new(StringComparer.Ordinal);
     private ImmutableArray<NodeFacts>? latest;
     private long madeAt;
 
@@ -65,6 +68,34 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         }
     }
 
+    /// <summary>Reserves the increase on every node that has a copy. Call this before the record gets the size.</summary>
+    /// <returns>False: other volumes took the space since planning. Nothing is reserved.</returns>
+    public bool TryReserveGrowth(VolumeInput planned, long sizeBytes)
+    {
+        lock (guard)
+        {
+            VolumeInput now = planned with { Candidates = Current() };
+            if (planned.Nodes.Any(c => c.SizeBytes > 0 && planned.MaxSizeOf(c) >= sizeBytes && now.MaxSizeOf(c) < sizeBytes))
+            {
+                return false;
+            }
+
+            growths[planned.Uid] = (sizeBytes, time.GetTimestamp());
+            latest = null;
+            return true;
+        }
+    }
+
+    /// <summary>Otherwise the volume's own reservation would count against its next attempt.</summary>
+    public void CancelGrowth(string uid)
+    {
+        lock (guard)
+        {
+            growths.Remove(uid);
+            latest = null;
+        }
+    }
+
     private ImmutableArray<NodeFacts> Current()
     {
         if (latest is not { } facts || time.GetElapsedTime(madeAt) >= Freshness)
@@ -86,6 +117,15 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             reservations.Remove(kept);
         }
 
+        foreach (string uid in growths.Where(p => time.GetElapsedTime(p.Value.Since) > ReservationTimeout).Select(p => p.Key).ToList())
+        {
+            growths.Remove(uid);
+        }
+
+        Dictionary<string, long> promised = cluster.Volumes.ToDictionary(
+            v => v.Uid,
+            v => Math.Max(v.Value.Status?.MinSizeBytes ?? 0, growths.GetValueOrDefault(v.Uid).SizeBytes),
+            StringComparer.Ordinal);
         Dictionary<string, V1Node> nodes = cluster.Nodes.ToDictionary(n => n.Metadata.Name, n => n.Value, StringComparer.Ordinal);
         ILookup<string, Resource<ReplicatedVolume>> primaries =
             cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentPrimary ?? "", StringComparer.Ordinal);
@@ -97,7 +137,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
             nodes.Keys.Union(cluster.Agents.Nodes.Where(n => cluster.Agents.Describe(n).Answers), StringComparer.Ordinal);
         return
         [
-            .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name)) with
+            .. names.Order(StringComparer.Ordinal).Select(name => Describe(name, nodes.GetValueOrDefault(name), promised) with
             {
                 IsRemoved = nodes.Count > 0 && !nodes.ContainsKey(name),
                 Primaries = primaries[name].Count(),
@@ -106,7 +146,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         ];
     }
 
-    private NodeFacts Describe(string name, V1Node? node)
+    private NodeFacts Describe(string name, V1Node? node, Dictionary<string, long> promised)
     {
         AgentNode agent = cluster.Agents.Describe(name);
         ILookup<string, VolumeStatus> volumes = agent.Volumes.ToLookup(v => v.Pool, StringComparer.Ordinal);
@@ -122,12 +162,18 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
                 ? status.BufferMemoryBytes - status.BufferMemoryReservedBytes
                 : null,
             FreeVolumes = agent.Status is { HasFreeVolumes: true } reported ? reported.FreeVolumes : null,
-            Pools = (agent.Status?.Pools ?? []).ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name]), StringComparer.Ordinal),
+            Pools = (agent.Status?.Pools ?? [])
+                .ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name], promised), StringComparer.Ordinal),
         };
         return reservations.Where(p => p.Key.Node == name).Aggregate(facts, (f, p) => f.WithCopyOf(p.Value.Spec));
     }
 
     /// <summary>A new volume is reported at once, and the sum for its pool later.</summary>
-    private static PoolFacts Describe(PoolStatus pool, IEnumerable<VolumeStatus> volumes) =>
-        new(Math.Min(pool.FreeBytes, pool.TotalBytes - Math.Max(pool.ProvisionedBytes, volumes.Sum(v => v.SizeBytes))), pool.Healthy);
+    /// <param name="promised">By UID, the size to which a smaller copy will grow.</param>
+    private static PoolFacts Describe(PoolStatus pool, IEnumerable<VolumeStatus> volumes, Dictionary<string, long> promised)
+    {
+        long takenBytes = Math.Max(pool.ProvisionedBytes, volumes.Sum(v => v.SizeBytes))
+            + volumes.Sum(v => Math.Clamp(promised.GetValueOrDefault(v.Uid) - v.SizeBytes, 0, VolumeRules.MaxSizeBytes));
+        return new(Math.Min(pool.FreeBytes, pool.TotalBytes - takenBytes), pool.Healthy);
+    }
 }

@@ -94,11 +94,20 @@ internal sealed class VolumeWorker(
             return Soon;
         }
 
+        if (plan.GrowsToBytes is { } sizeBytes && !nodes.TryReserveGrowth(decision.Input, sizeBytes))
+        {
+            return Soon;
+        }
+
         // 5. Execute. The guest thaws before the slot is released, because thawing may take long.
         await using IAsyncDisposable? frozenGuest = await quiesce.FreezeIfNeededAsync(session.Volume, plan, token);
         session.IsChangingPrimary = plan.State is VolumeState.SwitchingOver or VolumeState.TakingOver or VolumeState.Promoting
             || (session.IsChangingPrimary && (plan.Actions.Count > 0 || plan.State is VolumeState.PrimaryWaiting or VolumeState.LinkBroken));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
+        if (plan.GrowsToBytes is not null && !outcome.Worked)
+        {
+            nodes.CancelGrowth(session.Uid);
+        }
 
         // 6. Publish the result.
         return await PublishResultAsync(session, requests, outcome, token);

@@ -53,6 +53,30 @@ public sealed class GrowthPlanTests
     }
 
     [Fact]
+    public void A_replacement_and_a_rebuild_wait_for_the_growth_of_the_primary_only()
+    {
+        VolumeInput replace = Given.Input(Recorded, Primary, Secondary) with
+        {
+            Candidates = [Node("node-a", Wanted), Node("node-b", Wanted) with { Excluded = true }, Node("node-c", Wanted * 4)],
+        };
+        VolumeInput rebuild = Given.Input(Recorded, Primary, Secondary, intent: new() { Resync = "node-b" });
+        ObservedReplica[] grown = [Primary with { SizeBytes = Wanted }, Secondary];
+
+        new[] { replace, rebuild, replace with { Nodes = grown }, rebuild with { Nodes = grown } }.Select(i => VolumePlanner.Plan(i).State)
+            .ShouldBe([VolumeState.Growing, VolumeState.Growing, VolumeState.Replacing, VolumeState.Rebuilding]);
+    }
+
+    [Fact]
+    public void A_volume_does_not_grow_into_space_that_others_have_reserved()
+    {
+        PlanWith(Wanted / 2).GrowsToBytes.ShouldBe(Wanted);
+        PlanWith(Wanted / 4).Unapplied!.Message.ShouldContain("the pool on node-b has room for 768Mi");
+
+        static VolumePlan PlanWith(long freeBytes) => VolumePlanner.Plan(
+            Given.Input(Given.Record(), Primary, Secondary) with { Candidates = [Node("node-a", Wanted), Node("node-b", freeBytes)] });
+    }
+
+    [Fact]
     public void A_smaller_copy_whose_agent_cannot_grow_it_does_not_take_over() =>
         Given.Plan(Recorded, Given.Silent("node-a", 60), Secondary with { MaxSizeBytes = null }).Message.ShouldContain("must grow first");
 
@@ -73,6 +97,9 @@ public sealed class GrowthPlanTests
     public void A_report_does_not_enlarge_the_other_copy_beyond_its_pool() =>
         Given.Plan(Given.Record(), Primary with { MaxSizeBytes = Wanted / 2 }, Secondary with { SizeBytes = Wanted }).Actions
             .ShouldBeEmpty();
+
+    private static NodeFacts Node(string name, long freeBytes) =>
+        new(name) { AgentAnswers = true, Pools = new Dictionary<string, PoolFacts> { [Given.Spec().StoragePool] = new(freeBytes) } };
 
     private static VolumeRecord NextRecord(VolumePlan plan) =>
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
