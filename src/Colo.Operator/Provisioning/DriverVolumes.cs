@@ -111,7 +111,7 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
         Placement.Capacity(spec with { Size = new(VolumeOrder.MinBytes) }, Nodes);
 
     /// <summary>Raises the size in the volume's spec. It lowers only a size that has turned out to be impossible.</summary>
-    /// <returns>The size of the disk, or null while that is below <paramref name="wanted"/>.</returns>
+    /// <returns>The size of the disk, or null while that is below <paramref name="wanted"/> or can still change.</returns>
     public async Task<ByteQuantity?> GrowAsync(string name, ByteQuantity wanted, CancellationToken token)
     {
         if ((Cached(name) ?? await FindAsync(name, token)) is not { IsBeingDeleted: false } volume)
@@ -124,7 +124,8 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
             return null;
         }
 
-        string? refusal = status.ObservedGeneration != volume.Metadata.Generation ? null
+        bool isObserved = status.ObservedGeneration == volume.Metadata.Generation;
+        string? refusal = !isObserved ? null
             : status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Reason: UnappliedSpec.CannotGrow })?.Message;
         ByteQuantity target = new(Math.Max(wanted.Bytes, Math.Max(size.Bytes, status.MinSizeBytes ?? 0)));
         if (volume.Value.Spec.Size.Bytes < target.Bytes || (refusal is not null && volume.Value.Spec.Size != target))
@@ -137,7 +138,7 @@ internal sealed class DriverVolumes(IKubernetes api, ClusterWatch cluster, NodeI
             throw CsiError.Of(StatusCode.OutOfRange, $"Volume {volume.Key}: {refusal}.");
         }
 
-        return size.Bytes >= wanted.Bytes ? size : null;
+        return isObserved && size == target && size == volume.Value.Spec.Size ? size : null;
     }
 
     /// <summary>Requests the deletion. The volume's finalizers then remove the replicas. An unknown volume is no error.</summary>

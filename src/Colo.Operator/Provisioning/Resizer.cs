@@ -43,12 +43,20 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
             return ReconcileResult.Done;
         }
 
+        // A resource quota counts the allocated resources. They must cover the volume before it grows, because a request can be lowered.
+        if (claim.Value.Status!.AllocatedResources is { } allocated
+            ? allocated.ToBytes() < claim.Value.RequestedBytes
+            : !HasCondition(claim, Resizing, Failed))
+        {
+            claim = await ReportAsync(claim, name, Resizing, $"The volume {volumes.KeyOf(name)} grows.", token);
+        }
+
         try
         {
             ByteQuantity wanted = VolumeOrder.ParseExpansion(new() { RequiredBytes = claim.Value.RequestedBytes });
             if (await volumes.GrowAsync(name, wanted, token) is not { } size)
             {
-                await ReportAsync(claim, Resizing, $"The volume {volumes.KeyOf(name)} grows to {wanted}.", token);
+                await ReportAsync(claim, name, Resizing, $"The volume {volumes.KeyOf(name)} grows.", token);
                 return ReconcileResult.After(GrowthRecheck);
             }
 
@@ -58,25 +66,28 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
                 await persistentVolumes.MergePatchAsync(persistent.Key, IfUnchanged(persistent, "spec", capacity), null, token);
             }
 
-            await ReportAsync(claim, NodePending, "The volume has grown. Its device and filesystem follow when a pod uses it.", token);
+            await ReportAsync(
+                claim, name, NodePending, "The volume has grown. Its device and filesystem follow when a pod uses it.", token);
             return ReconcileResult.Done;
         }
         catch (RpcException e)
         {
-            await ReportAsync(claim, Failed, e.Status.Detail, token);
+            await ReportAsync(claim, name, Failed, e.Status.Detail, token);
             return ReconcileResult.After(FailureRecheck);
         }
     }
 
     /// <summary>Sets one of the three conditions, removes the other two, and sends an Event, once for each request.</summary>
-    private async Task ReportAsync(Resource<Claim> claim, string type, string message, CancellationToken token)
+    private async Task<Resource<Claim>> ReportAsync(
+        Resource<Claim> claim, string name, string type, string message, CancellationToken token)
     {
+        ClaimQuantity allocated = await AllocationAsync(claim.Value, name, token);
+
         // A message may contain the free space, which changes all the time. Older versions of Kubernetes have no allocated resources.
         ClaimStatus before = claim.Value.Status!;
-        if (HasCondition(claim, type)
-            && (before.AllocatedResources?.ToBytes() ?? claim.Value.RequestedBytes) == claim.Value.RequestedBytes)
+        if (HasCondition(claim, type) && (before.AllocatedResources ?? allocated).ToBytes() == allocated.ToBytes())
         {
-            return;
+            return claim;
         }
 
         (string state, string reason) = type switch
@@ -94,14 +105,36 @@ internal sealed class Resizer(IKubernetes api, StorageWatch watch, DriverVolumes
         JsonObject status = new()
         {
             ["conditions"] = new JsonArray([.. others, condition]),
-            ["allocatedResources"] = new JsonObject { ["storage"] = claim.Value.Spec.Resources.Requests!.Storage },
+            ["allocatedResources"] = new JsonObject { ["storage"] = allocated.Storage },
             ["allocatedResourceStatuses"] = new JsonObject { ["storage"] = state },
         };
-        await claims.MergePatchAsync(claim.Key, IfUnchanged(claim, "status", status), "status", token);
+        Resource<Claim> written = await claims.MergePatchAsync(claim.Key, IfUnchanged(claim, "status", status), "status", token);
         events.Record(StorageResources.Claims.ReferenceTo(claim), type == Failed ? EventType.Warning : EventType.Normal, reason, message);
+        return written;
     }
 
-    private static bool HasCondition(Resource<Claim> claim, string type) => (claim.Value.Status!.Conditions ?? []).Any(c => Is(c, type));
+    /// <summary>The request, or the size that the volume may still reach if that is larger by more than the rounding.</summary>
+    private async Task<ClaimQuantity> AllocationAsync(Claim claim, string name, CancellationToken token)
+    {
+        long beforeBytes = claim.Status!.AllocatedResources?.ToBytes() ?? 0;
+        long largestBytes = LargestBytes(volumes.Cached(name)?.Value);
+        if (Math.Max(largestBytes, claim.RequestedBytes) < beforeBytes)
+        {
+            // The cache may lack a larger size. Until the status has observed the spec, a former size can still be recorded.
+            Resource<ReplicatedVolume>? volume = await volumes.FindAsync(name, token);
+            bool isObserved = volume?.Value.Status?.ObservedGeneration == volume?.Metadata.Generation;
+            largestBytes = Math.Max(LargestBytes(volume?.Value), isObserved ? 0 : beforeBytes);
+        }
+
+        return largestBytes - claim.RequestedBytes >= VolumeRules.GrainBytes
+            ? new(new ByteQuantity(largestBytes).ToString())
+            : claim.Spec.Resources.Requests!;
+    }
+
+    private static long LargestBytes(ReplicatedVolume? volume) => Math.Max(volume?.Spec.Size.Bytes ?? 0, volume?.Status?.MinSizeBytes ?? 0);
+
+    private static bool HasCondition(Resource<Claim> claim, params string[] types) =>
+        (claim.Value.Status!.Conditions ?? []).Any(c => Is(c, types));
 
     private static bool Is(JsonElement condition, params string[] types) =>
         condition.TryGetProperty("type", out JsonElement type) && types.Contains(type.GetString(), StringComparer.Ordinal);

@@ -346,6 +346,53 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await EventAsync(volume, "has grown from 16Mi to 32Mi");
     }
 
+    [Fact]
+    public async Task A_claim_that_lowers_its_request_during_a_growth_is_charged_for_the_larger_size()
+    {
+        await CreateClaimAsync(Expandable);
+        await BoundAsync();
+        await cluster.StopOperatorAsync();
+        await RequestAsync("64Mi");
+        await CrashAfterAsync($"PATCH {Claim}");
+        (await ReadVolumeAsync()).Spec.Size.ToString().ShouldBe("16Mi", "the claim is charged before the volume grows");
+        await ResizeIsAsync("Resizing", "ControllerResizeInProgress", "64Mi");
+
+        // This is the operator's next write.
+        await cluster.PatchAsync(Volume, """{"spec": {"size": "64Mi"}}""");
+        await RequestAsync("32Mi");
+        await RunOperatorAsync();
+
+        await WaitsForNodeAsync("64Mi");
+    }
+
+    [Fact]
+    public async Task Volumes_that_grow_at_the_same_moment_do_not_overcommit_a_pool()
+    {
+        DriveInfo pool = new(cluster.Colo["a"].PoolDirectory);
+        long sizeBytes = (pool.AvailableFreeSpace * 3 / 4) >> 20 << 20;
+        int fitting = (int)(pool.TotalSize / sizeBytes);
+        string[] names = [.. Enumerable.Range(0, fitting + 1).Select(i => $"{name}-{i}")];
+        await Task.WhenAll(names.Select(n => cluster.Colo.CreateVolumeAsync(n)));
+        await Task.WhenAll(names.Select(n => cluster.Colo.PhaseAsync(n, "Protected")));
+
+        await Task.WhenAll(names.Select(n => cluster.PatchAsync($"{VolumesPath}/{n}", $$"""{"spec": {"size": {{sizeBytes}} } }""")));
+
+        bool[] hasGrown = await Task.WhenAll(names.Select(HasGrownAsync));
+        await Task.WhenAll(names.Select(n => cluster.DeleteAsync($"{VolumesPath}/{n}")));
+        await Task.WhenAll(names.Select(n => cluster.GoneAsync($"{VolumesPath}/{n}")));
+        hasGrown.Count(g => g).ShouldBeInRange(1, fitting);
+
+        async Task<bool> HasGrownAsync(string volumeName)
+        {
+            bool isRecorded = false;
+            await Eventually.TrueAsync(
+                async () => (isRecorded = (await cluster.Colo.VolumeAsync(volumeName))["status"]!["minSizeBytes"] is not null)
+                    || await cluster.Colo.ConditionAsync(volumeName, "SpecApplied", "reason") == "CannotGrow",
+                $"the growth of {volumeName} is recorded or refused");
+            return isRecorded;
+        }
+    }
+
     [Theory, Trait("Run", "faults")]
     [InlineData($"PATCH {VolumesPath}/")]
     [InlineData($"PATCH {Claims}/")]
