@@ -48,12 +48,20 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.FailedPrecondition, $"The filesystem is no longer mounted at {state.StagingPath}. Restart the pod.");
         }
 
+        await GrowFilesystemAsync(volume, device);
+        return state.Front.LengthBytes;
+    }
+
+    private Task GrowFilesystemAsync(StagedVolume volume, LoopDevice device)
+    {
+        StageState state = volume.State;
+        VolumeTools tools = ToolsOf(state.Front.Name);
+
         // If the filesystem covered the place of the mark, the content of a file could make the next stage format the volume.
         long filesystemBytes = new FormatMark(volume.Disk, state.Front.Uid).FilesystemBytes;
-        await (state.Filesystem == VolumeCapabilities.Xfs
+        return state.Filesystem == VolumeCapabilities.Xfs
             ? tools.GrowXfsAsync(state.StagingPath, filesystemBytes)
-            : tools.GrowExt4Async(device, filesystemBytes));
-        return state.Front.LengthBytes;
+            : tools.GrowExt4Async(device, filesystemBytes);
     }
 
     private async Task WaitForSizeAsync(StagedVolume volume, long requiredBytes, CancellationToken token)

@@ -180,17 +180,16 @@ internal sealed partial class StagedVolumes
         await tools.MountAsync(device, request.StagingPath, filesystem, flags);
         if (volume.State.Front.IsCopy && !flags.Contains("ro"))
         {
-            await GrowCopyAsync(device, request);
+            await GrowCopyAsync(volume, device, request);
         }
     }
 
     /// <summary>The kubelet does not expand a clone that is larger than its source. A smaller filesystem is better than none.</summary>
-    private async Task GrowCopyAsync(LoopDevice device, StageRequest request)
+    private async Task GrowCopyAsync(StagedVolume volume, LoopDevice device, StageRequest request)
     {
-        VolumeTools tools = ToolsOf(request.Name);
         try
         {
-            await (request.Filesystem == VolumeCapabilities.Xfs ? tools.GrowXfsAsync(request.StagingPath) : tools.GrowExt4Async(device));
+            await GrowFilesystemAsync(volume, device);
         }
         catch (RpcException e)
         {

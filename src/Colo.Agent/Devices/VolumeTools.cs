@@ -97,13 +97,26 @@ internal sealed class VolumeTools(string socketPath, string key)
                 + Quote(reply));
         }
 
-        Require("resize2fs", reply);
+        // A filesystem that was made elsewhere may be larger already.
+        if (!reply.Error.Contains("shrinking not supported", StringComparison.Ordinal))
+        {
+            Require("resize2fs", reply);
+        }
     }
 
     public async Task GrowXfsAsync(string path, long lengthBytes)
     {
-        long blockBytes = long.Parse(await RunAsync("stat", "--file-system", "--format=%S", path), CultureInfo.InvariantCulture);
-        await RunAsync("xfs_growfs", "-D", (lengthBytes / blockBytes).ToString(CultureInfo.InvariantCulture), path);
+        // The first block size and count are those of the data section. With a lower count, xfs_growfs would shrink the filesystem.
+        string[] geometry = (await RunAsync("xfs_growfs", "-n", path)).Split([' ', ',', '\n']);
+        long blocks = lengthBytes / Number("bsize=");
+        if (blocks > Number("blocks="))
+        {
+            await RunAsync("xfs_growfs", "-D", blocks.ToString(CultureInfo.InvariantCulture), path);
+        }
+
+        long Number(string label) => geometry.FirstOrDefault(word => word.StartsWith(label, StringComparison.Ordinal)) is { } found
+            ? long.Parse(found.AsSpan(label.Length), CultureInfo.InvariantCulture)
+            : throw Error(StatusCode.Internal, $"xfs_growfs did not print {label}.");
     }
 
     public async Task BindDirectoryAsync(string source, string target, bool isReadOnly)
