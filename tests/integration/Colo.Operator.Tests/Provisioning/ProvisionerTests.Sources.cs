@@ -69,6 +69,41 @@ public sealed partial class ProvisionerTests
     }
 
     [Fact]
+    public async Task A_guest_of_the_source_ends_a_running_copy_and_the_next_one_sees_another_version()
+    {
+        await CreateClaimAsync(claim: Block, size: "32Mi");
+        await BoundAsync();
+
+        // This volume never completes, so the test can read the source in place of its agent.
+        await cluster.Colo.CreateVolumeAsync(name, $"size: 16Mi, source: {{volume: {volume}}}");
+        await EventAsync(name, "The source needs at least 32Mi");
+        string uri = await CopyUriAsync();
+        await using NbdClientDevice copy = await NbdClient.ConnectAsync(uri, Token);
+        (await copy.ReadAsync(0, new byte[512])).ShouldBe(BlockStatus.Ok);
+        (await copy.WriteAsync(0, new byte[512])).ShouldBe(BlockStatus.NotPermitted);
+
+        await (await ConnectAsync(volume)).DisposeAsync();
+
+        await Eventually.TrueAsync(async () => await copy.ReadAsync(0, new byte[512]) != BlockStatus.Ok, "the copy is cut off");
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                try
+                {
+                    await using NbdClientDevice next = await NbdClient.ConnectAsync(uri, Token);
+                    next.Export.Description.ShouldNotBe(copy.Export.Description);
+                    return true;
+                }
+                catch (NbdClientException)
+                {
+                    return false;
+                }
+            },
+            "the source is idle again");
+        await cluster.DeleteAsync($"{VolumesPath}/{name}");
+    }
+
+    [Fact]
     public async Task Nothing_is_copied_from_the_volume_of_another_namespace()
     {
         await CreateClaimAsync();
@@ -87,11 +122,7 @@ public sealed partial class ProvisionerTests
         await EventAsync(name, $"The source claim {Namespace}/{name} is not bound");
 
         // The agent of a volume that waits for its fill asks for another source than its record names.
-        ReplicatedVolume victim = await ReadVolumeAsync();
-        JsonNode thief = await cluster.Colo.VolumeAsync(name);
-        string export = $"copy/{victim.Metadata.Uid}/{thief["status"]!["currentPrimary"]}/{Namespace}/{name}/{thief["metadata"]!["uid"]}";
-        string address = cluster.Colo.Agents[victim.Status!.CurrentPrimary].ReplicationAddress;
-        (await Should.ThrowAsync<NbdClientException>(NbdClient.ConnectAsync($"nbd://{address}/{export}", Token))).Message
+        (await Should.ThrowAsync<NbdClientException>(NbdClient.ConnectAsync(await CopyUriAsync(), Token))).Message
             .ShouldContain("is being filled from it");
 
         await cluster.CreateAsync(Claims, ClaimJson(name + "-raw", "16Mi", $"{Block}, {source}"));
@@ -100,6 +131,15 @@ public sealed partial class ProvisionerTests
         {
             await cluster.DeleteAsync(path);
         }
+    }
+
+    /// <summary>The URI at which the agent of the volume with this test's name would read the claim's volume.</summary>
+    private async Task<string> CopyUriAsync()
+    {
+        ReplicatedVolume source = await ReadVolumeAsync();
+        JsonNode copy = await cluster.Colo.VolumeAsync(name);
+        return $"nbd://{cluster.Colo.Agents[source.Status!.CurrentPrimary].ReplicationAddress}/copy/{source.Metadata.Uid}/"
+            + $"{copy["status"]!["currentPrimary"]}/{Namespace}/{name}/{copy["metadata"]!["uid"]}";
     }
 
     private async Task<NbdClientDevice> ConnectAsync(string volumeName) =>
