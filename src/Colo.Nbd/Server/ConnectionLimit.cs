@@ -13,7 +13,7 @@ public sealed class ConnectionLimit(int maxCount)
     private readonly Lock gate = new();
 
     /// <summary>Includes closed connections that still wait for their device.</summary>
-    private readonly Dictionary<NbdConnection, NbdExport> entered = [];
+    private readonly Dictionary<NbdConnection, ExportBudget> entered = [];
 
     internal bool TryEnter(NbdConnection connection, NbdExport export)
     {
@@ -22,9 +22,9 @@ public sealed class ConnectionLimit(int maxCount)
         {
             if (entered.Count >= maxCount)
             {
-                IGrouping<NbdExport, NbdConnection>? largest =
+                IGrouping<ExportBudget, NbdConnection>? largest =
                     entered.Where(e => !e.Key.IsAborted).GroupBy(e => e.Value, e => e.Key).MaxBy(g => g.Count());
-                if (largest is null || largest.Count() <= Guaranteed || entered.Values.Count(e => e == export) >= Guaranteed
+                if (largest is null || largest.Count() <= Guaranteed || entered.Values.Count(e => e == export.Budget) >= Guaranteed
                     || entered.Count >= 2 * maxCount)
                 {
                     return false;
@@ -33,7 +33,7 @@ public sealed class ConnectionLimit(int maxCount)
                 replaced = largest.MaxBy(c => c.Id);
             }
 
-            entered[connection] = export;
+            entered[connection] = export.Budget;
         }
 
         replaced?.Abort();

@@ -65,6 +65,9 @@ public sealed class NbdExport
     /// <summary>Exports of the same device may share one.</summary>
     public NbdExportMetrics Metrics { get; init; } = new();
 
+    /// <summary>Exports of the same device may share one.</summary>
+    public ExportBudget Budget { get; init; } = new();
+
     /// <summary>Includes connections that are about to finish their handshake.</summary>
     public IReadOnlyList<NbdConnectionInfo> Connections
     {
@@ -110,7 +113,7 @@ public sealed class NbdExport
     /// <summary>A logical clock. Each connection draws a number when it enters, and another at its first change.</summary>
     internal long Entries => Volatile.Read(ref entries);
 
-    internal ExportMemory Memory { get; } = new();
+    internal ExportMemory Memory => Budget.Memory;
 
     internal bool IsClosed
     {

@@ -108,6 +108,22 @@ public sealed class LimitTests : IDisposable
     }
 
     [Fact]
+    public async Task Exports_with_one_budget_count_as_one_at_the_limit()
+    {
+        ExportBudget budget = new();
+        NbdExport[] shared = [.. Enumerable.Range(0, 4).Select(i => new NbdExport($"{i}", new RecordingDisk()) { Budget = budget })];
+        await using NbdServer server = new(
+            Tcp(new() { Connections = new(4) }), new NbdExportTable([.. shared, new("other", new RecordingDisk())]));
+        await server.StartAsync();
+        RawClient[] idle = [.. shared.Select(export => Connect(server, Attacker).Greet().Go(export.Name))];
+
+        Connect(server, Honest).Greet().Go("other").ReadDisk(0, 512).Length.ShouldBe(512);
+
+        await Eventually.TrueAsync(() => idle.Count(IsClosed) == 1, "they have given up one");
+        shared[1].Memory.ShouldBeSameAs(shared[0].Memory);
+    }
+
+    [Fact]
     public async Task Silent_connections_from_many_addresses_take_a_bounded_number_of_threads()
     {
         HandshakeLimit limit = new(maxCount: 8);
