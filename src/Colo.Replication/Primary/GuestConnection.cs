@@ -10,6 +10,9 @@ internal sealed class GuestConnection(PrimaryReplica replica, PrimaryState serve
 {
     private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    /// <summary>The agent uses this connection, so no guest sees its errors.</summary>
+    public bool IsOwn { get; init; }
+
     public bool HasEnded => ended.Task.IsCompleted;
 
     public long LengthBytes => replica.LengthBytes;

@@ -36,6 +36,9 @@ public sealed partial class PrimaryReplica
 
     private bool IsRecordedInSync => records.Current is { SecondaryState: SecondaryState.InSync };
 
+    /// <summary>Its flush waits and fails like that of a guest. But a loss stays unreported, so the guest's flush fails too.</summary>
+    public IClientDevice OpenOwnClient() => new GuestConnection(this, serve) { IsOwn = true };
+
     /// <summary>A guest's flush. Like Linux, it reports an earlier loss once.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     internal async ValueTask<BlockStatus> FlushAsync(GuestConnection guest)
@@ -45,6 +48,11 @@ public sealed partial class PrimaryReplica
         if (status == BlockStatus.Ok && wasRecovering)
         {
             status = await FlushAfterRecopyAsync(guest);
+        }
+
+        if (guest.IsOwn)
+        {
+            return status == BlockStatus.Ok && hasEarlierLoss ? BlockStatus.IoError : status;
         }
 
         if (status == BlockStatus.Ok && hasEarlierLoss)

@@ -1,4 +1,7 @@
+using Colo.Agent.Tests.Fronts;
+using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
@@ -146,6 +149,24 @@ public class FailedFlushTests
 
         (await Guest.IoAsync(pair.A.GuestUri(uid), "write 1M 4k", "flush")).ExitCode.ShouldBe(1);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x12, "0", "4k");
+    }
+
+    [Fact]
+    public async Task A_guest_that_follows_a_reopened_primary_still_gets_the_error_for_a_lost_write()
+    {
+        // Only an agent that can reach peers keeps its guests while the primary is reopened.
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--peer-address", "unused=127.0.0.1:1");
+        string uid = await pair.CreateAsync("followed");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        await LoseWriteAsync(pair, uid);
+
+        await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary));
+
+        await guest.ShouldHoldAsync(0);
+        (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.IoError);
+        (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
     }
 
     [Fact]

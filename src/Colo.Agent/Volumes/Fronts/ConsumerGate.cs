@@ -43,7 +43,7 @@ internal sealed partial class ConsumerGate
     public ConsumerGate(ServedPrimary primary, IMultiClientDevice disk, string node, TimeProvider time)
     {
         (this.primary, this.disk, this.node, this.time) = (primary, disk, node, time);
-        ownClient = disk.OpenClient();
+        ownClient = primary.Replica.OpenOwnClient();
         firstRecord = Task.WhenAny(primary.Replica.Confirmed, Task.Delay(FirstRecordTimeout, time));
     }
 
