@@ -83,6 +83,9 @@ internal static partial class AgentLog
     [LoggerMessage(1481, LogLevel.Warning, "volume {Volume}: the fill is interrupted and will be retried. {Reason}")]
     public static partial void FillInterrupted(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1472, LogLevel.Error, "volume {Volume}: all requests of a guest fail from now on, because {Reason}. Restart the guest")]
+    public static partial void GuestFailed(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);
 

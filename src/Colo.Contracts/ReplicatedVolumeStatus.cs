@@ -42,7 +42,7 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public long? RecordRevision { get; init; }
 
-    /// <summary>The last term that may have begun without some acknowledged writes. Guests of earlier terms are disconnected.</summary>
+    /// <summary>The last term that may have begun without some acknowledged writes. Guests of earlier terms get I/O errors.</summary>
     public long? RecordRollbackTerm { get; init; }
 
     /// <summary>Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.</summary>

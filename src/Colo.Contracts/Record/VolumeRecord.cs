@@ -101,8 +101,8 @@ public sealed record VolumeRecord
     public long MinSizeBytes { get; init; }
 
     /// <summary>
-    /// The last term that may have begun without some acknowledged writes, or 0. A guest that was served in an earlier term is
-    /// disconnected instead of following the primary.
+    /// The last term that may have begun without some acknowledged writes, or 0. A guest that was served in an earlier term
+    /// gets errors instead of following the primary.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long RollbackTerm { get; init; }

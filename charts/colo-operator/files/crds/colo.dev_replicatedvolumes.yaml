@@ -375,7 +375,7 @@ spec:
                 type: integer
                 format: int64
               recordRollbackTerm:
-                description: The last term that may have begun without some acknowledged writes. Guests of earlier terms are disconnected.
+                description: The last term that may have begun without some acknowledged writes. Guests of earlier terms get I/O errors.
                 type: integer
                 format: int64
               recordId:

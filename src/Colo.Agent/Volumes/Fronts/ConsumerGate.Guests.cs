@@ -12,6 +12,9 @@ internal sealed partial class ConsumerGate
     private const int MaxRemoteGuests = 64;
 
     private readonly List<GuestAdmission> guests = [];
+
+    /// <summary>Each remote link has an export of its own. Together they count as one disk.</summary>
+    private readonly ExportBudget remoteGuests = new();
     private bool refusesGuests;
     private int isAbandoned;
 
@@ -81,6 +84,7 @@ internal sealed partial class ConsumerGate
             Description = cache.Description,
             DisconnectsOnShutdown = true,
             Access = new(),
+            Budget = remoteGuests,
             Metrics = Metrics,
             Checkpoint = async group => await FenceAsync(admission, group) ? BlockStatus.Ok : BlockStatus.Shutdown,
             Open = async (_, aborted) =>

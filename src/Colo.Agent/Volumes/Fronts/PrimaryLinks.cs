@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using Colo.Agent.Cluster;
 using Colo.Agent.Options;
 using Colo.Agent.Service;
@@ -16,8 +17,11 @@ public sealed class PrimaryLinks(
     /// <summary>As many requests as the server executes for one connection.</summary>
     private const int MaxInFlight = 256;
 
+    /// <summary>A guest decides how often it connects. Its handshakes read a node's Lease at most this often.</summary>
+    private static readonly TimeSpan AddressReuse = TimeSpan.FromSeconds(1);
+
     /// <summary>The last address of each node, for use while the API server is unavailable.</summary>
-    private readonly ConcurrentDictionary<string, string> addresses = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (string Address, long AskedAt)> addresses = new(StringComparer.Ordinal);
 
     /// <summary>False if this agent has no way to learn the address of another one.</summary>
     public bool CanReachPeers => cluster.IsEnabled || options.PeerAddresses.Count > 0;
@@ -28,13 +32,13 @@ public sealed class PrimaryLinks(
     /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>
     internal async Task<PrimaryLink> OpenAsync(FrontTarget target, CancellationToken token) => target.Primary == options.NodeName
         ? await gates.Of(target.Uid).OpenLocalAsync(target, token)
-        : await OpenRemoteAsync(target.Primary, ConsumerGates.ExportNameOf(target), fences: false, token);
+        : await OpenRemoteAsync(target.Primary, ConsumerGates.ExportNameOf(target), guest: null, token);
 
     /// <summary>Opens an export on the replication listener of a node, which may be this one.</summary>
     /// <exception cref="IOException">The agent is unreachable, or refuses the export.</exception>
     internal async Task<NbdClientDevice> OpenExportAsync(string node, string export, TimeSpan requestTimeout, CancellationToken token)
     {
-        string address = node == options.NodeName ? bound.Replication : await AddressOfAsync(node, token);
+        string address = node == options.NodeName ? bound.Replication : await AddressOfAsync(node, mayReuse: false, token);
         return await ConnectAsync(new(node, address, "", ""), export, fences: false, requestTimeout, token);
     }
 
@@ -44,7 +48,7 @@ public sealed class PrimaryLinks(
         {
             return target.Primary.Node == options.NodeName
                 ? await gates.Of(target.Volume.Uid).OpenLocalAsync(target, token)
-                : await OpenRemoteAsync(target.Primary.Node, target.ExportName, fences: true, token);
+                : await OpenRemoteAsync(target.Primary.Node, target.ExportName, target.Purpose, token);
         }
         catch (IOException e)
         {
@@ -52,10 +56,10 @@ public sealed class PrimaryLinks(
         }
     }
 
-    private async Task<PrimaryLink> OpenRemoteAsync(string primary, string export, bool fences, CancellationToken token)
+    private async Task<PrimaryLink> OpenRemoteAsync(string primary, string export, GuestPurpose? guest, CancellationToken token)
     {
-        PeerSpec peer = new(primary, await AddressOfAsync(primary, token), "", "");
-        NbdClientDevice device = await ConnectAsync(peer, export, fences, timeout: null, token);
+        PeerSpec peer = new(primary, await AddressOfAsync(primary, mayReuse: guest is not (null or GuestPurpose.Resume), token), "", "");
+        NbdClientDevice device = await ConnectAsync(peer, export, fences: guest is not null, timeout: null, token);
         try
         {
             return new RemoteLink(device, PrimaryCache.Parse(primary, device.Export.Description));
@@ -88,22 +92,31 @@ public sealed class PrimaryLinks(
         }
     }
 
-    private async Task<string> AddressOfAsync(string node, CancellationToken token)
+    private async Task<string> AddressOfAsync(string node, bool mayReuse, CancellationToken token)
     {
         if (options.PeerAddresses.TryGetValue(node, out string? configured) || !cluster.IsEnabled)
         {
             return configured ?? throw new IOException("its address is unknown (--peer-address)");
         }
 
+        if (mayReuse && addresses.TryGetValue(node, out (string Address, long AskedAt) last)
+            && (Stopwatch.GetElapsedTime(last.AskedAt) < AddressReuse
+                || !addresses.TryUpdate(node, (last.Address, Stopwatch.GetTimestamp()), last)))
+        {
+            return last.Address;
+        }
+
         try
         {
             V1Lease lease = await cluster.Client.CoordinationV1.ReadNamespacedLeaseAsync(
                 NodeLease.NameOf(node), cluster.Namespace, cancellationToken: token);
-            return addresses[node] = lease.GetAnnotation(NodeLease.ReplicationAnnotation) ?? throw new IOException("it names no address");
+            string address = lease.GetAnnotation(NodeLease.ReplicationAnnotation) ?? throw new IOException("it names no address");
+            addresses[node] = (address, Stopwatch.GetTimestamp());
+            return address;
         }
         catch (Exception e) when (!token.IsCancellationRequested)
         {
-            return addresses.GetValueOrDefault(node)
+            return addresses.GetValueOrDefault(node).Address
                 ?? throw new IOException($"the Lease {NodeLease.NameOf(node)} cannot be used: {e.GetBaseException().Message}", e);
         }
     }

@@ -13,9 +13,13 @@ internal sealed class GuestEndpoint
     private readonly FrontRecord records;
     private readonly DiskShape shape = new();
     private readonly Lock guard = new();
+    private readonly List<(PrimaryLink Link, long Term)> links = [];
     private (Task<RecordAnswer> Answer, long StartedAt)? reading;
     private volatile VolumeRecord? lastRecord;
     private long group;
+
+    /// <summary>The highest term of a link so far.</summary>
+    private long highestTerm;
 
     /// <param name="follows">False: guests are served only while this node is the primary.</param>
     /// <param name="disconnected">Called after each connection. Must not throw.</param>
@@ -38,6 +42,9 @@ internal sealed class GuestEndpoint
     public bool Follows { get; }
 
     public NbdExport Export { get; }
+
+    /// <summary>The changes of all connections, because a flush on one connection covers those of the others.</summary>
+    public UnflushedChanges Unflushed { get; } = new();
 
     /// <summary>
     /// A random ID. The NBD server protects the connections of one export from each other's late requests, so a fence spares the links
@@ -68,7 +75,7 @@ internal sealed class GuestEndpoint
     /// <exception cref="IOException">The primary is unknown, or the record admits no guest on this node.</exception>
     public async Task<PrimaryTerm> FindPrimaryAsync(CancellationToken token)
     {
-        if (Node.LocalTermOf(Volume.Uid) is { } term)
+        if (Node.LocalTermOf(Volume.Uid) is { } term && term >= Interlocked.Read(ref highestTerm))
         {
             return new(Node.Name, term);
         }
@@ -81,11 +88,51 @@ internal sealed class GuestEndpoint
         RecordAnswer answer = await ReadRecordAsync().WaitAsync(token);
         VolumeRecord record = (answer.IsDeleted ? null : lastRecord)
             ?? throw new IOException($"the record of {Volume.Namespace}/{Volume.Name} cannot be read: {answer.Failure}");
+        if (answer.Record is not null && Export.Connections.Count == 0)
+        {
+            // A record that was restored can have a lower term. That must not keep new guests out for good.
+            lock (guard)
+            {
+                highestTerm = Math.Min(highestTerm, record.Term);
+            }
+        }
+
         return RefusalBy(record) is { } refusal ? throw new IOException(refusal) : new(record.Primary, record.Term);
     }
 
-    public Task<PrimaryLink> ConnectAsync(PrimaryTerm primary, long connection, GuestPurpose purpose, CancellationToken token) =>
-        Node.ConnectAsync(new(Volume, primary, Node.Name, connection, Group, purpose), token);
+    /// <summary>
+    /// Ends the links of lower terms before it returns. Otherwise one connection of a guest could read from a former primary what another
+    /// has overwritten on the new one.
+    /// </summary>
+    /// <exception cref="IOException">The primary is unreachable or refuses the guest, or a link of a higher term has existed.</exception>
+    public async Task<PrimaryLink> ConnectAsync(PrimaryTerm primary, long connection, GuestPurpose purpose, CancellationToken token)
+    {
+        string replaced = $"the primary of term {primary.Term} on {primary.Node} was replaced";
+        if (primary.Term < Interlocked.Read(ref highestTerm))
+        {
+            throw new IOException(replaced);
+        }
+
+        PrimaryLink link = await Node.ConnectAsync(new(Volume, primary, Node.Name, connection, Group, purpose), token);
+        List<(PrimaryLink Link, long Term)> outdated;
+        long highest;
+        lock (guard)
+        {
+            highest = highestTerm = Math.Max(highestTerm, primary.Term);
+            links.Add((link, primary.Term));
+            outdated = links.FindAll(other => other.Term < highest);
+        }
+
+        _ = ForgetWhenEndedAsync(link);
+        outdated.ForEach(other => other.Link.End($"another connection has reached the primary of term {highest}"));
+        if (primary.Term < highest)
+        {
+            await link.DisposeAsync();
+            throw new IOException(replaced);
+        }
+
+        return link;
+    }
 
     /// <summary>The primary checks the same. This check tells a guest that must leave from one that should wait.</summary>
     public string? RefusalBy(VolumeRecord record) =>
@@ -102,6 +149,15 @@ internal sealed class GuestEndpoint
             }
 
             return reading.Value.Answer;
+        }
+    }
+
+    private async Task ForgetWhenEndedAsync(PrimaryLink link)
+    {
+        await link.Ended;
+        lock (guard)
+        {
+            links.RemoveAll(other => other.Link == link);
         }
     }
 

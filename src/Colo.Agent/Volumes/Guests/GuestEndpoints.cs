@@ -1,6 +1,8 @@
+using System.Diagnostics;
 using Colo.Agent.Cluster;
 using Colo.Agent.Hosting;
 using Colo.Agent.Options;
+using Colo.Contracts;
 using Colo.Nbd.Server;
 using Colo.Replication;
 
@@ -22,8 +24,9 @@ public sealed class GuestEndpoints(
     private readonly Lock guard = new();
     private readonly Dictionary<string, VolumeSocket> sockets = new(StringComparer.Ordinal);
 
-    /// <summary>The endpoints of volumes without a replica here. Those without a connection are dropped when another is added.</summary>
-    private readonly Dictionary<GuestVolume, GuestEndpoint> others = [];
+    /// <summary>The endpoints of volumes without a replica here. Unused ones are dropped when another is added.</summary>
+    private readonly Dictionary<GuestVolume, OtherVolume> others = [];
+    private readonly LookupTurns turns = new(TimeProvider.System);
     private NbdServer? sharedServer;
     private bool isStopping;
 
@@ -43,6 +46,19 @@ public sealed class GuestEndpoints(
         public bool HasReplica { get; set; } = true;
 
         public Task? Stopped { get; set; }
+    }
+
+    /// <summary>A volume without a replica here. The lock of the outer class guards it.</summary>
+    private sealed class OtherVolume(GuestEndpoint endpoint)
+    {
+        /// <summary>Longer than a handshake, so that no guest enters an endpoint that was dropped.</summary>
+        private static readonly TimeSpan KeptFor = TimeSpan.FromSeconds(30);
+
+        public GuestEndpoint Endpoint => endpoint;
+
+        public long FoundAt { get; set; } = Stopwatch.GetTimestamp();
+
+        public bool IsUnused => endpoint.Export.Connections.Count == 0 && Stopwatch.GetElapsedTime(FoundAt) > KeptFor;
     }
 
     /// <summary>The exports of the TCP listener. With TLS, a guest can open only the volumes that its certificate names.</summary>
@@ -76,7 +92,7 @@ public sealed class GuestEndpoints(
         Task? former;
         lock (guard)
         {
-            if (isStopping || (spec.Role != Contracts.Role.Primary && !links.CanReachPeers))
+            if (isStopping || (spec.Role != Role.Primary && !links.CanReachPeers))
             {
                 return;
             }
@@ -94,7 +110,7 @@ public sealed class GuestEndpoints(
         VolumeSocket socket = new(spec);
         socket.Endpoints = NewEndpoints(socket);
         socket.Server = await listeners.ServeUnixAsync(
-            ReplicaFiles.SocketOf(options, spec.Uid, Contracts.Role.Primary), new Provider(this, socket, isTcp: false), default);
+            ReplicaFiles.SocketOf(options, spec.Uid, Role.Primary), new Provider(this, socket, isTcp: false), default);
         lock (guard)
         {
             sockets[spec.Uid] = socket;
@@ -144,8 +160,8 @@ public sealed class GuestEndpoints(
 
             foreach (GuestVolume volume in others.Keys.Where(volume => volume.Uid == uid).ToList())
             {
-                others.Remove(volume, out GuestEndpoint? other);
-                abandoned.Add(other!.Export);
+                others.Remove(volume, out OtherVolume? other);
+                abandoned.Add(other!.Endpoint.Export);
             }
         }
 
@@ -192,28 +208,53 @@ public sealed class GuestEndpoints(
     /// <param name="own">The volume of the socket. Null for a listener that serves several volumes.</param>
     private async ValueTask<NbdExportAnswer> FindAsync(VolumeSocket? own, bool isTcp, string name, NbdPeer peer, CancellationToken token)
     {
-        if (Find(own, name) is not { } endpoint)
+        GuestEndpoint? endpoint = Find(own, name);
+        GuestVolume? volume = endpoint?.Volume ?? (own is null && options.ServesAllVolumes ? GuestVolume.Parse(name) : null);
+        NbdExportAnswer unknown =
+            NbdExportAnswer.Unknown(own is not null ? $"no export named '{name}'" : $"no disk '{name}' is served on this node");
+        if (volume is null || (endpoint is null && !MayAdd(volume)))
         {
-            return NbdExportAnswer.Unknown(own is not null ? $"no export named '{name}'" : $"no disk '{name}' is served on this node");
+            return unknown;
         }
 
-        if (isTcp && peers.RefusalOfGuest(peer, endpoint.Volume.Subject) is { } refusal)
+        if (isTcp && peers.RefusalOfGuest(peer, volume.Subject) is { } refusal)
         {
             return NbdExportAnswer.RefusedByPolicy(refusal);
         }
 
-        NbdExportAnswer answer = await endpoint.FindAsync(isTcp, token);
-        lock (guard)
+        try
         {
-            // Two endpoints of one volume are safe, because they are different groups.
-            if (answer.Export is not null && Find(own, name) != endpoint && !sockets.ContainsKey(endpoint.Volume.Uid))
-            {
-                others.Where(other => other.Value.Export.Connections.Count == 0).ToList().ForEach(other => others.Remove(other.Key));
-                others[endpoint.Volume] = endpoint;
-            }
+            endpoint ??= await turns.RunAsync(volume.Subject, async () => Find(own, name) ?? await AddAsync(volume, token), token);
+        }
+        catch (IOException e)
+        {
+            return NbdExportAnswer.RefusedByPolicy(Printable.Of(e.Message, VolumeStatus.MaxTextLength));
         }
 
-        return answer;
+        return await endpoint.FindAsync(isTcp, token);
+    }
+
+    private bool MayAdd(GuestVolume volume)
+    {
+        lock (guard)
+        {
+            return !isStopping && (sockets.GetValueOrDefault(volume.Uid) is not { Stopped: null } socket || socket.Volume == volume);
+        }
+    }
+
+    /// <summary>Runs in the volume's turn, so all its guests get the same endpoint and share its limits.</summary>
+    /// <exception cref="IOException">The record cannot be read, or admits no guest.</exception>
+    private async Task<GuestEndpoint> AddAsync(GuestVolume volume, CancellationToken token)
+    {
+        GuestEndpoint endpoint = new(volume, records.Of(volume, options.ArbiterDirectory), links.GuestNode, follows: true);
+        await endpoint.FindPrimaryAsync(token);
+        lock (guard)
+        {
+            others.Where(other => other.Value.IsUnused).ToList().ForEach(other => others.Remove(other.Key));
+            others[volume] = new(endpoint);
+        }
+
+        return endpoint;
     }
 
     /// <summary>The name is UID, UID/local or NAMESPACE/NAME/UID. A volume's own socket also accepts the empty name.</summary>
@@ -230,10 +271,13 @@ public sealed class GuestEndpoints(
                 return !isMeant ? null : isLocal ? socket.Endpoints.Local : socket.Endpoints.Default;
             }
 
-            return own is not null || named is null || isStopping || !options.ServesAllVolumes
-                ? null
-                : others.GetValueOrDefault(named)
-                    ?? new(named, records.Of(named, options.ArbiterDirectory), links.GuestNode, follows: true);
+            if (own is not null || named is null || isStopping || !others.TryGetValue(named, out OtherVolume? other))
+            {
+                return null;
+            }
+
+            other.FoundAt = Stopwatch.GetTimestamp();
+            return other.Endpoint;
         }
     }
 

@@ -3,7 +3,7 @@ using Colo.Nbd.Server;
 
 namespace Colo.Agent.Volumes;
 
-// Keeps a link to the primary that the record names, and ends the guest's connection if the guest must not continue.
+// Keeps a link to the primary that the record names, and fails or ends the guest's connection if the guest must not continue.
 internal sealed partial class GuestFront
 {
     private readonly long id;
@@ -14,6 +14,7 @@ internal sealed partial class GuestFront
     private TaskCompletionSource linked = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private PrimaryTerm wanted;
     private bool hadRemoteLink;
+    private volatile bool hasFailed;
 
     private GuestFront(GuestEndpoint endpoint, INbdClientConnection client, long id, LinkUse first)
     {
@@ -64,6 +65,20 @@ internal sealed partial class GuestFront
         {
             Node.Log.GuestDisconnected(endpoint.Volume.Uid, Printable.Of(reason, VolumeStatus.MaxTextLength));
             client.Abort();
+            End();
+        }
+    }
+
+    /// <summary>
+    /// Answers EIO from now on, because the guest's memory would contradict the disk. The connection stays open. Otherwise QEMU would
+    /// reconnect and continue without an error.
+    /// </summary>
+    private void Fail(string reason)
+    {
+        if (!ended.Task.IsCompleted)
+        {
+            Node.Log.GuestFailed(endpoint.Volume.Uid, reason);
+            hasFailed = true;
             End();
         }
     }
@@ -126,9 +141,9 @@ internal sealed partial class GuestFront
 
     private void Use(LinkUse next, LinkUse former, string reason)
     {
-        if (!next.Link.Cache.HasWritesOf(former.Link.Cache))
+        if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
         {
-            Disconnect($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
+            Fail($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
         }
 
         lock (guard)
@@ -162,7 +177,7 @@ internal sealed partial class GuestFront
         }
     }
 
-    /// <summary>No answer changes nothing, because waiting is always safe.</summary>
+    /// <summary>No answer, or a record of an older term, changes nothing, because waiting is always safe.</summary>
     private async Task ReadRecordAsync(CancellationToken token)
     {
         RecordAnswer answer = await endpoint.ReadRecordAsync().WaitAsync(token);
@@ -171,15 +186,13 @@ internal sealed partial class GuestFront
         {
             Disconnect("the volume was deleted");
         }
-        else if (answer.Record is not { } record || (record.Term < wanted.Term && !last.Link.HasEnded))
+        else if (answer.Record is not { } record || record.Term < wanted.Term)
         {
             return;
         }
-        else if (record.RollbackTerm > last.Primary.Term || record.Term < wanted.Term
-            || (record.Term == wanted.Term && record.Primary != wanted.Node))
+        else if (record.RollbackTerm > last.Primary.Term || (record.Term == wanted.Term && record.Primary != wanted.Node))
         {
-            // The guest's memory would contradict the disk.
-            Disconnect("a failover may have discarded acknowledged writes");
+            Fail("a failover may have discarded acknowledged writes");
         }
         else if (endpoint.RefusalBy(record) is { } refusal)
         {

@@ -19,6 +19,9 @@ internal sealed partial class GuestFront : IClientDevice
     private readonly SemaphoreSlim preparing = new(1);
     private readonly Lock guard = new();
     private readonly Stack<PendingCall> idle = new();
+
+    /// <summary>The endpoint's count is not enough, because a new guest can flush before this connection has noticed a loss.</summary>
+    private readonly UnflushedChanges unflushed = new();
     private volatile LinkUse current;
 
     /// <summary>The last terms in which this connection has fenced other guests: before any request, and before a change.</summary>
@@ -39,7 +42,8 @@ internal sealed partial class GuestFront : IClientDevice
         public bool IsProven { get; set; }
     }
 
-    private readonly record struct Attempt(FrontRequest Request, PrimaryLink Link, int Age, long Start);
+    /// <param name="Covers">For a flush: the changes of this connection, and of the endpoint, that had completed before it.</param>
+    private readonly record struct Attempt(FrontRequest Request, PrimaryLink Link, int Age, long Start, (long Own, long All) Covers);
 
     public long LengthBytes => endpoint.Export.Device.LengthBytes;
 
@@ -72,7 +76,8 @@ internal sealed partial class GuestFront : IClientDevice
     /// <summary>Allocates nothing unless the request must be repeated.</summary>
     private ValueTask<BlockStatus> Send(PrimaryLink link, in FrontRequest request)
     {
-        Attempt attempt = new(request, link, ages.Begin(), Stopwatch.GetTimestamp());
+        (long, long) covers = request.Operation == NbdOperation.Flush ? (unflushed.Total, endpoint.Unflushed.Total) : default;
+        Attempt attempt = new(request, link, ages.Begin(), Stopwatch.GetTimestamp(), covers);
         ValueTask<BlockStatus> result;
         try
         {
@@ -100,7 +105,7 @@ internal sealed partial class GuestFront : IClientDevice
     private ValueTask<BlockStatus> Finish(in Attempt attempt, BlockStatus status)
     {
         ages.End(attempt.Age);
-        if (attempt.Link.Finish(attempt.Request, status, attempt.Start))
+        if (attempt.Link.Finish(attempt.Request, status, attempt.Start) && (status != BlockStatus.Ok || TryCount(attempt)))
         {
             // A discard is a hint. The disk of the next primary may lack it.
             return new(status == BlockStatus.NotSupported && attempt.Request.Operation == NbdOperation.Trim ? BlockStatus.Ok : status);
@@ -111,15 +116,34 @@ internal sealed partial class GuestFront : IClientDevice
         return SendWhenPreparedAsync(attempt.Request);
     }
 
+    /// <summary>False if a change must be repeated, because the next link may have been checked before the change was counted.</summary>
+    private bool TryCount(in Attempt succeeded)
+    {
+        if (succeeded.Request.NeedsFlush)
+        {
+            unflushed.Add();
+            endpoint.Unflushed.Add();
+            return !succeeded.Link.HasEnded;
+        }
+
+        if (succeeded.Request.Operation == NbdOperation.Flush)
+        {
+            unflushed.Flushed(succeeded.Covers.Own);
+            endpoint.Unflushed.Flushed(succeeded.Covers.All);
+        }
+
+        return true;
+    }
+
     private async ValueTask<BlockStatus> SendWhenPreparedAsync(FrontRequest request)
     {
         int age = ages.Begin();
         PrimaryLink? link = await WaitForLinkAsync(request.IsChange);
         ages.End(age);
-        return link is null ? BlockStatus.Shutdown : await Send(link, request);
+        return link is not null ? await Send(link, request) : hasFailed ? BlockStatus.IoError : BlockStatus.Shutdown;
     }
 
-    /// <returns>Null if the connection has ended.</returns>
+    /// <returns>Null if the connection has ended or failed.</returns>
     private async Task<PrimaryLink?> WaitForLinkAsync(bool isChange)
     {
         while (true)

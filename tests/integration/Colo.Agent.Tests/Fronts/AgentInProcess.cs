@@ -36,6 +36,9 @@ public sealed class AgentInProcess : IAsyncDisposable
         return agent;
     }
 
+    public T Service<T>()
+        where T : notnull => app.Services.GetRequiredService<T>();
+
     public async Task<FrontStatus?> ReportOfAsync(string uid) =>
         (await Client.StatusAsync(new StatusRequest())).Node.Fronts.SingleOrDefault(front => front.Uid == uid);
 

@@ -2,12 +2,13 @@ using System.Security.Cryptography.X509Certificates;
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Client;
+using Colo.Nbd.Server;
 using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests.Fronts;
 
-/// <summary>NBD guests that connect on any node, on real agents with TLS. No guest reconnects.</summary>
+/// <summary>NBD guests that connect on any node, on real agents with TLS.</summary>
 public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNodes>
 {
     private const int Writes = 100;
@@ -168,20 +169,60 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     [Theory]
     [InlineData(true, RecoveryPoint.LatestWrite)]
     [InlineData(false, RecoveryPoint.LastCheckpoint)]
-    public async Task A_failover_that_may_discard_writes_ends_the_connection(bool isForced, RecoveryPoint point)
+    public async Task After_a_failover_that_may_discard_writes_a_QEMU_that_would_reconnect_gets_only_errors(
+        bool isForced, RecoveryPoint point)
     {
         string uid = await nodes.CreateAsync("a", "b");
-        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
-        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await using RunningTool guest = RunningTool.Start(
+            "qemu-io",
+            ["--image-opts", $"driver=nbd,server.type=unix,server.path={nodes.Socket("b", uid)},export={uid},reconnect-delay=60"]);
+        (await RunAsync("write -P 0x11 0 4k")).ShouldContain("wrote 4096/4096");
         await nodes.A.KillAsync();
-        Task<BlockStatus> waiting = guest.FillAsync(0xaa);
+        Task<string> waiting = RunAsync("write -P 0xaa 0 4k");
 
         await nodes.FailOverAsync(uid, isForced, point);
 
-        (await waiting).ShouldNotBe(BlockStatus.Ok);
-        guest.State.ShouldNotBe(NbdClientState.Connected);
+        (await waiting).ShouldContain("write failed: Input/output error");
         await using NbdClientDevice next = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await RunAsync("write -P 0xbb 0 4k")).ShouldContain("write failed: Input/output error");
+        (await RunAsync("read 0 4k")).ShouldContain("read failed: Input/output error");
         await next.ShouldHoldAsync(0x11);
+
+        // The last line of a command names its speed or its error.
+        async Task<string> RunAsync(string command)
+        {
+            int start = guest.Output.Length;
+            await guest.Process.StandardInput.WriteLineAsync(command);
+            await Eventually.TrueAsync(
+                () => guest.Output[start..] is var text && (text.Contains("ops/sec") || text.Contains("failed")), command);
+            return guest.Output[start..];
+        }
+    }
+
+    [Fact]
+    public async Task Concurrent_handshakes_on_a_node_without_a_replica_share_one_export()
+    {
+        string uid = await nodes.CreateAsync("b", "y");
+        using X509Certificate2 certificate = nodes.Authority.Issue($"{uid}.test.{CertificateNames.Guest}");
+        INbdExportProvider exports = nodes.User("x").Service<Volumes.GuestEndpoints>().OverTcp;
+
+        NbdExportAnswer[] answers = await Task.WhenAll(Enumerable.Range(0, 3).Select(
+            _ => exports.FindAsync($"test/{uid}/{uid}", new("guest", IsTls: true, certificate), CancellationToken.None).AsTask()));
+
+        answers.Select(answer => answer.Export).Distinct().ShouldHaveSingleItem().ShouldNotBeNull();
+    }
+
+    [Fact]
+    public async Task The_links_of_guests_on_other_nodes_share_one_budget_on_the_primary()
+    {
+        string uid = await nodes.CreateAsync("x", "b");
+        Volumes.ConsumerGate gate = nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid);
+        Volumes.GuestTarget target = new(new("test", uid, uid), new("x", 1), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Open);
+
+        NbdExport first = await gate.OpenRemoteAsync(target, CancellationToken.None);
+        NbdExport second = await gate.OpenRemoteAsync(target with { Node = "y", Connection = 2 }, CancellationToken.None);
+
+        second.Budget.ShouldBeSameAs(first.Budget);
     }
 
     [Fact]

@@ -1,6 +1,8 @@
+using System.Collections.Concurrent;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Nbd.Server;
 using Colo.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
@@ -18,6 +20,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private readonly FakeTimeProvider time = new();
     private volatile VolumeRecord? record =
         new("v", 1, "a", "b", SecondaryState.InSync, revision: Token, consumers: [new("x", Token, ConsumerAccess.Exclusive)]);
+    private readonly ConcurrentQueue<PrimaryLink> guestLinks = new();
+    private volatile bool refusesGuests;
     private int reads;
     private volatile string life = "life";
 
@@ -70,6 +74,83 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         front.End();
 
         (isCompleted, allocated, disk.LastSource.Span.Overlaps(block), reads).ShouldBe((true, 0, true, 0));
+    }
+
+    [Fact]
+    public async Task No_connection_of_a_guest_reads_from_the_former_primary_after_another_has_written_to_the_new_one()
+    {
+        GuestEndpoint endpoint = NewEndpoint();
+        using GuestClient writer = await GuestClient.ConnectAsync(endpoint);
+        using GuestClient reader = await GuestClient.ConnectAsync(endpoint);
+        (await writer.Disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await reader.Disk.ShouldHoldAsync(0xaa);
+
+        // The former primary still admits links, and keeps that of the reader.
+        FailOver();
+        TaskCompletionSource hang = new();
+        disks["a"].Gate = (operation, _) => operation == "write" ? hang.Task : Task.CompletedTask;
+        Task<BlockStatus> write = writer.Disk.FillAsync(0xbb);
+        await UntilAsync(() => guestLinks.Count > 2);
+        hang.SetResult();
+        (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+        disks["a"].Content.Fill(0xaa);
+
+        byte[] block = new byte[4096];
+        (await CompletedAsync(reader.Disk.ReadAsync(0, block).AsTask())).ShouldBe(BlockStatus.Ok);
+        block[0].ShouldBe<byte>(0xbb);
+    }
+
+    [Theory]
+    [InlineData(true, BlockStatus.Ok)]
+    [InlineData(false, BlockStatus.IoError)]
+    public async Task A_lost_cache_fails_all_connections_of_a_guest_unless_it_had_flushed(bool flushes, BlockStatus expected)
+    {
+        GuestEndpoint endpoint = NewEndpoint();
+        using GuestClient writer = await GuestClient.ConnectAsync(endpoint);
+        using GuestClient other = await GuestClient.ConnectAsync(endpoint);
+        (await writer.Disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        if (flushes)
+        {
+            (await writer.Disk.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        }
+
+        life = "after a power loss";
+        CutGuestLinks();
+
+        (await CompletedAsync(other.Disk.FlushAsync().AsTask())).ShouldBe(expected);
+        (await CompletedAsync(writer.Disk.FlushAsync().AsTask())).ShouldBe(expected);
+        (writer.IsAborted || other.IsAborted).ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task A_guest_waits_while_the_record_has_an_older_term()
+    {
+        VolumeRecord older = record!;
+        FailOver();
+        VolumeRecord current = record!;
+        using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint());
+        (record, refusesGuests) = (older, true);
+        CutGuestLinks();
+        int before = Volatile.Read(ref reads);
+        Task<BlockStatus> write = guest.Disk.FillAsync(0xaa);
+        await UntilAsync(() => write.IsCompleted || Volatile.Read(ref reads) > before + 2);
+
+        (record, refusesGuests) = (current, false);
+
+        (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task A_failed_lookup_of_a_volume_delays_the_next_one()
+    {
+        LookupTurns turns = new(time);
+        (await turns.RunAsync("v.test", () => Task.FromResult(1), CancellationToken.None)).ShouldBe(1);
+        await Should.ThrowAsync<IOException>(() => turns.RunAsync<int>("v.test", () => throw new IOException(), CancellationToken.None));
+
+        Task<int> next = turns.RunAsync("v.test", () => Task.FromResult(2), CancellationToken.None);
+
+        next.IsCompleted.ShouldBeFalse();
+        (await CompletedAsync(next)).ShouldBe(2);
     }
 
     [Fact]
@@ -201,6 +282,23 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         return front;
     }
 
+    private GuestEndpoint NewEndpoint()
+    {
+        record = record! with { Consumers = [] };
+        GuestNode node = new("x", _ => null, ConnectGuestAsync, time, NullLogger.Instance) { ServesAllVolumes = true };
+        return new(new("test", "v", "v"), new(this, _ => Task.FromResult(false)), node, follows: true);
+    }
+
+    private Task<PrimaryLink> ConnectGuestAsync(GuestTarget target, CancellationToken token)
+    {
+        string primary = refusesGuests ? throw new IOException("refused") : target.Primary.Node;
+        PrimaryLink link = new DirectLink(disks[primary], new(primary, life, "", MayMissWrites: false), new(), _ => Task.FromResult(true));
+        guestLinks.Enqueue(link);
+        return Task.FromResult(link);
+    }
+
+    private void CutGuestLinks() => Array.ForEach(guestLinks.ToArray(), link => link.End("cut"));
+
     private void FailOver() => record = record!.TakenOver("b", SecondaryState.Stale) with { Revision = record.Revision + 1 };
 
     private async Task<T> CompletedAsync<T>(Task<T> task)
@@ -217,6 +315,27 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
             return holds;
         },
         "the front gets on");
+
+    /// <summary>One connection of a guest that is alive.</summary>
+    private sealed class GuestClient : INbdClientConnection, IDisposable
+    {
+        public GuestFront Disk { get; private set; } = null!;
+
+        public bool IsAborted { get; private set; }
+
+        public static async Task<GuestClient> ConnectAsync(GuestEndpoint endpoint)
+        {
+            GuestClient client = new();
+            client.Disk = await GuestFront.OpenAsync(endpoint, client, CancellationToken.None);
+            return client;
+        }
+
+        public Task<bool> ProveAliveAsync() => Task.FromResult(true);
+
+        public void Abort() => IsAborted = true;
+
+        public void Dispose() => Disk.End();
+    }
 
     private class Disk() : MemoryDisk(VolumeFrontTests.LengthBytes), IClientDevice
     {
