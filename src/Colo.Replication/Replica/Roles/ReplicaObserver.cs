@@ -10,6 +10,7 @@ public sealed class ReplicaObserver(ILogger log, string uid, long term) : IRepli
     private readonly ConcurrentDictionary<ReplicationError, long> errors = new();
     private readonly long[] pauses = new long[LatencyBuckets.Count];
     private long checkpoints;
+    private VolumeRecord? loggedRecord;
     private int wanted;
     private string lastState = nameof(ReplicationState.None);
 
@@ -48,8 +49,14 @@ public sealed class ReplicaObserver(ILogger log, string uid, long term) : IRepli
 
     public void ServeStateChanged(ServeState state, string reason) => Changed(state.ToString(), reason);
 
-    public void RecordChanged(VolumeRecord record) =>
-        log.RecordChanged(uid, record.Term, record.Primary, record.Secondary, record.SecondaryState);
+    /// <summary>A primary reports every read of the record, and reads it often while its disk is slow.</summary>
+    public void RecordChanged(VolumeRecord record)
+    {
+        if (Interlocked.Exchange(ref loggedRecord, record) != record)
+        {
+            log.RecordChanged(uid, record.Term, record.Primary, record.Secondary, record.SecondaryState);
+        }
+    }
 
     public void Checkpointed(CheckpointReport report)
     {
