@@ -46,7 +46,9 @@ public static class FailureDetector
     internal static PrimaryVerdict? EvaluatePromotion(
         VolumeRecord record, ObservedReplica primary, ObservedReplica? former, VolumeInput input)
     {
-        if (primary is not { Answers: true, Role: Role.Secondary, MayMissWrites: true } || former is not { MayMissWrites: false }
+        // A faulted copy cannot be promoted. It follows the rules for faults, which also reopen both copies if both lost power.
+        if (primary is not { Answers: true, Role: Role.Secondary, MayMissWrites: true, State: not ReplicaState.Faulted }
+            || former is not { MayMissWrites: false }
             || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
         {
             return null;
