@@ -88,7 +88,8 @@ public sealed class AgentRequestTests : IDisposable
         AgentRequest asked = AgentRequest.Read(Asked("n1.colo-agent").Spec, Account).Request!;
         using X509Certificate2 given = X509Certificate2.CreateFromPem(signer.Sign(asked.Key, "n1"));
 
-        given.Extensions.OfType<X509SubjectAlternativeNameExtension>().Single().EnumerateDnsNames().ShouldBe(["n1.colo-agent"]);
+        given.Extensions.OfType<X509SubjectAlternativeNameExtension>().Single().EnumerateDnsNames()
+            .ShouldBe(["n1.colo-agent", "colo-agent"]);
         given.Extensions.OfType<X509BasicConstraintsExtension>().Single().CertificateAuthority.ShouldBeFalse();
         given.GetECDsaPublicKey()!.ExportSubjectPublicKeyInfo().ShouldBe(key.ExportSubjectPublicKeyInfo());
         given.NotAfter.ShouldBeLessThanOrEqualTo(authority.NotAfter);
