@@ -83,6 +83,15 @@ internal sealed class VolumeTools(string socketPath, string key)
         {
             throw Error(StatusCode.Internal, $"{device.Path} has kept its size of {device.LengthBytes} bytes. Restart the pod.");
         }
+
+        // FUSE does not store a new size if a write overlaps the query. Reads of the new space then fail.
+        const int MaxQueries = 50;
+        string[] readLastBlock =
+            ["dd", $"if={device.Path}", "of=/dev/null", "bs=4k", "count=1", "iflag=direct,skip_bytes", $"skip={lengthBytes - 4096}"];
+        for (int query = 0; query < MaxQueries && (await TryRunAsync(readLastBlock)).ExitCode != 0; query++)
+        {
+            await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
+        }
     }
 
     /// <summary>The filesystem must be mounted. The kernel then grows it through its journal.</summary>
