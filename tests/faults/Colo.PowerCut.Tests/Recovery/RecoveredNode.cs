@@ -78,8 +78,18 @@ public sealed class RecoveredNode : IAsyncDisposable
         return Status!;
     }
 
-    /// <summary>Reads the whole disk as the guest. Returns null if the read fails.</summary>
-    public Task<byte[]?> ReadAsync(long sizeBytes) => ReadAsync("", sizeBytes);
+    /// <summary>Reads the whole disk as the guest. Returns null if the read fails, or if a fenced primary rejects the guest.</summary>
+    public async Task<byte[]?> ReadAsync(long sizeBytes)
+    {
+        try
+        {
+            return await ReadAsync("", sizeBytes);
+        }
+        catch (NbdClientException e) when (e.Message.Contains("is not the primary", StringComparison.Ordinal))
+        {
+            return null;
+        }
+    }
 
     /// <summary>Reads the secondary VM's view.</summary>
     public Task<byte[]?> ReadViewAsync(long sizeBytes) => ReadAsync("-vmview", sizeBytes);
