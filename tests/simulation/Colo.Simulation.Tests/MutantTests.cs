@@ -30,7 +30,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["peers-map-ignored"] = 43,
         ["remote-guest-not-fenced"] = 902,
         ["remount-not-seen"] = 102,
-        ["revision-ignored"] = 68,
+        ["revision-ignored"] = 698,
         ["revoked-token-accepted"] = 802,
         ["secondary-flush-skipped"] = 2,
         ["stale-promoted"] = 2,
