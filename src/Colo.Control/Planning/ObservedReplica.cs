@@ -77,7 +77,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <summary>What the replica has stored about the volume's fill. It outlives a lost record.</summary>
+    /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
 
     /// <summary>Primary: the running fill.</summary>

@@ -132,7 +132,7 @@ public sealed class AgentPair : IAsyncDisposable
 /// <summary>Guest I/O through third-party clients.</summary>
 public static class Guest
 {
-    /// <summary>What qemu-io prints for a write to a former primary. That depends on when the primary is fenced.</summary>
+    /// <summary>The output of qemu-io for a write to a former primary. It depends on when the primary is fenced.</summary>
     public const string NotServed = "failed|is not the primary|no longer serves|is closed";
 
     public static Task<ToolResult> IoAsync(string uri, params string[] commands) =>

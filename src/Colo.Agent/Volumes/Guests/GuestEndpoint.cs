@@ -186,7 +186,7 @@ internal sealed class GuestEndpoint
         }
     }
 
-    /// <summary>What the handshake tells a guest about the disk. The requests go to its front.</summary>
+    /// <summary>The disk's properties for the handshake. The requests go to its front.</summary>
     private sealed class DiskShape : IBlockDevice
     {
         private static ValueTask<BlockStatus> Unsupported => new(BlockStatus.NotSupported);

@@ -46,7 +46,7 @@ internal sealed class FrontUsers(SimWorld world)
 
     public long Writes => writes.Count;
 
-    /// <summary>What the operator learns from Kubernetes.</summary>
+    /// <summary>The state that the operator reads from Kubernetes.</summary>
     public IReadOnlyDictionary<string, PodCheck> Pods =>
         world.Machines.ToDictionary(m => m.Node, m => m == wanted?.Machine ? PodCheck.Found : new(false, "no pod"), StringComparer.Ordinal);
 

@@ -17,7 +17,7 @@ internal enum UserKind
 /// <summary>The configuration of volume, guest and cluster, drawn from the seed.</summary>
 internal sealed record Profile
 {
-    /// <summary>Of every thousand seeds, the hundred from here have pods.</summary>
+    /// <summary>The first of the hundred seeds with pods. The range repeats every thousand seeds.</summary>
     public const int FirstPodSeed = 800;
 
     /// <summary>The last hundred have guests that follow the primary.</summary>
