@@ -37,6 +37,12 @@ public static class ConsumerPlanner
     /// <summary>The pod may be running while its agent restarts.</summary>
     public static readonly TimeSpan LostWithPod = FailureDetector.RestartTimeout;
 
+    /// <summary>
+    /// How long the rebuild of a record repeats a pod check that fails. The volume cannot fail over meanwhile. After that the node loses
+    /// its grant, because its claim may be false, or may have been revoked.
+    /// </summary>
+    private static readonly TimeSpan FailedCheckTimeout = TimeSpan.FromMinutes(1);
+
     /// <summary>Keeps the status small, however many nodes ask.</summary>
     private const int MaxWaiting = 8;
 
@@ -100,6 +106,13 @@ public static class ConsumerPlanner
 
         return new() { Consumers = consumers, PodsToCheck = [.. toCheck.Select(c => c.Node)] };
     }
+
+    /// <summary>Returns why the result of <see cref="Recover"/> must not be written yet, or null.</summary>
+    internal static string? AwaitedCheck(VolumeInput input, ConsumerPlan recovered) =>
+        recovered.PodsToCheck.Any(n => !input.Pods.ContainsKey(n)) ? "the pods of its consumers are being checked"
+        : input.Stalls.RecordLost < FailedCheckTimeout && recovered.PodsToCheck.FirstOrDefault(n => HasPod(input, n) is null) is { } node
+            ? $"waiting for the check of {node}: {input.Pods[node].Reason}"
+        : null;
 
     private static ConsumerPlan ForRequests(VolumeInput input, VolumeRecord record, List<VolumeConsumer> kept, ObservedFront[] requests)
     {

@@ -216,10 +216,10 @@ internal static class RecordRecovery
         // An edit may have raised the term, and a term never falls.
         long term = input.Record?.Term > rebuilt.Term ? input.Record.Term + 1 : rebuilt.Term;
         ConsumerPlan recovered = isForced ? ConsumerPlan.None : ConsumerPlanner.Recover(input, NewestRevision(input), term);
-        if (recovered.PodsToCheck.Any(n => !input.Pods.ContainsKey(n)))
+        if (ConsumerPlanner.AwaitedCheck(input, recovered) is { } awaited)
         {
             // A running consumer stops for good if it reads a record that does not name it.
-            return Wait(input, $"{reason}; the pods of its consumers are being checked") with { Consumers = recovered };
+            return Wait(input, $"{reason}; {awaited}") with { Consumers = recovered };
         }
 
         long newest = recovered.Consumers.Select(c => c.Token).Append(NewestRevision(input)).Max();

@@ -65,7 +65,7 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
     {
         if (!options.Csi)
         {
-            return new(HasPod: null, "the operator runs without CSI. Set the chart's value csi.enabled");
+            return new(false, "the operator runs without CSI. Set the chart's value csi.enabled");
         }
 
         if (volume.Key.Namespace != options.Namespace)

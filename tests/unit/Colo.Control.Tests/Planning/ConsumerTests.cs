@@ -265,6 +265,19 @@ public sealed class ConsumerTests
     }
 
     [Fact]
+    public void A_failed_pod_check_delays_the_rebuild_of_a_record_for_a_limited_time()
+    {
+        VolumeInput input = With(Input([], Uses(X)), "x", new(null, "timed out")) with { Record = null };
+
+        VolumePlan plan = VolumePlanner.Plan(input);
+
+        plan.Actions.ShouldBeEmpty();
+        plan.Message.ShouldContain("timed out");
+        plan.Consumers.PodsToCheck.ShouldBe(["x"]);
+        Rebuilt(input with { Stalls = new() { RecordLost = TimeSpan.FromMinutes(1) } }).Consumers.ShouldBeEmpty();
+    }
+
+    [Fact]
     public void A_forced_rebuild_of_the_record_keeps_no_consumer() =>
         Rebuilt(Input([], Uses(X)) with
         {
