@@ -61,7 +61,7 @@ public static class ConsumerPlanner
                 .OrderBy(f => f.Node, StringComparer.Ordinal),
         ];
         string[] users = [.. kept.Select(c => c.Node)];
-        ConsumerPlan plan = input.Intent.Delete ? ForDeletion(input, kept, requests) : ForRequests(input, record, kept, requests);
+        ConsumerPlan plan = input.Intent.Delete ? ForDeletion(input, record, kept, requests) : ForRequests(input, record, kept, requests);
         plan = plan with
         {
             PodsToCheck = input.Intent.Delete ? users : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. users],
@@ -154,15 +154,22 @@ public static class ConsumerPlanner
         return new() { Consumers = kept, Granted = granted, Waiting = waiting };
     }
 
-    private static ConsumerPlan ForDeletion(VolumeInput input, List<VolumeConsumer> kept, ObservedFront[] requests) => new()
+    private static ConsumerPlan ForDeletion(VolumeInput input, VolumeRecord record, List<VolumeConsumer> kept, ObservedFront[] requests)
     {
-        Consumers = [.. kept.Where(c => !IsLost(input, c, input.DeadNodeGrace ?? TimeSpan.MaxValue))],
-        Waiting =
-        [
-            .. requests.Select(
-                r => new WaitingConsumer { Node = r.Node, Message = $"{r.Node} may not use the volume: it is being deleted" }),
-        ],
-    };
+        // Without a replica, a consumer waits forever to flush, and so never releases the volume.
+        TimeSpan grace = input.DeadNodeGrace ?? TimeSpan.MaxValue;
+        bool areReplicasLost = new[] { record.Primary, record.Secondary }.All(n => n.Length == 0 || input.Replica(n)?.SilentFor >= grace)
+            && input.Replica(record.Primary) is { Answers: false };
+        return new()
+        {
+            Consumers = areReplicasLost ? [] : [.. kept.Where(c => !IsLost(input, c, grace))],
+            Waiting =
+            [
+                .. requests.Select(
+                    r => new WaitingConsumer { Node = r.Node, Message = $"{r.Node} may not use the volume: it is being deleted" }),
+            ],
+        };
+    }
 
     /// <summary>
     /// A restored record is recognized by its low revision. So the revision must not rise before the primary has had a chance to report a

@@ -202,6 +202,22 @@ public sealed class ConsumerTests
         Next(input).ShouldBe(isDeleted ? [] : null);
     }
 
+    [Theory]
+    [InlineData(300, 299, false)]
+    [InlineData(299, 300, false)]
+    [InlineData(300, 300, true)]
+    public void A_deletion_does_not_wait_for_a_consumer_whose_replicas_are_all_dead(int primary, int secondary, bool isDeleted)
+    {
+        VolumeInput input = Input([X], Uses(X)) with
+        {
+            Nodes = [Given.Silent("node-a", primary), Given.Silent("node-b", secondary)],
+            Intent = Delete,
+            DeadNodeGrace = TimeSpan.FromMinutes(5),
+        };
+
+        VolumePlanner.Plan(input).Actions.OfType<VolumeAction.DeleteRecord>().Any().ShouldBe(isDeleted);
+    }
+
     [Fact]
     public void A_request_neither_gets_nor_keeps_a_volume_that_is_being_deleted()
     {
