@@ -12,6 +12,9 @@ internal static class Requeue
     /// <summary>Neither the deletion of a pod nor the growing silence of an agent causes a notification.</summary>
     private static readonly TimeSpan WaitingConsumer = TimeSpan.FromSeconds(1);
 
+    /// <summary>The same for a silent consumer that no other node waits for.</summary>
+    private static readonly TimeSpan SilentConsumer = TimeSpan.FromSeconds(5);
+
     /// <summary>Fallback for a missed notification.</summary>
     private static readonly TimeSpan Rest = TimeSpan.FromSeconds(30);
 
@@ -25,6 +28,7 @@ internal static class Requeue
         }
 
         delay = plan.Fill is not null && delay > Progress ? Progress : delay;
+        delay = plan.Consumers.PodsToWatch.Count > 0 && delay > SilentConsumer ? SilentConsumer : delay;
         return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
     }
 

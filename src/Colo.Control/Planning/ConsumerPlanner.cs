@@ -24,6 +24,9 @@ public sealed record ConsumerPlan
 
     /// <summary>The nodes whose <see cref="PodCheck"/> the decision needs. The caller starts or refreshes these checks.</summary>
     public IReadOnlyList<string> PodsToCheck { get; init; } = [];
+
+    /// <summary>The silent consumers. They may stay silent for days, so the caller checks their pods less often.</summary>
+    public IReadOnlyList<string> PodsToWatch { get; init; } = [];
 }
 
 /// <summary>
@@ -31,11 +34,11 @@ public sealed record ConsumerPlan
 /// </summary>
 public static class ConsumerPlanner
 {
-    /// <summary>The duration of an agent's Lease. A consumer whose pod is gone is lost after this much silence.</summary>
-    public static readonly TimeSpan LostWithoutPod = TimeSpan.FromSeconds(3);
+    /// <summary>The duration of an agent's Lease. A consumer whose pod and kubelet are gone is lost after this much silence.</summary>
+    public static readonly TimeSpan LostIfAbandoned = TimeSpan.FromSeconds(3);
 
-    /// <summary>The pod may be running while its agent restarts.</summary>
-    public static readonly TimeSpan LostWithPod = FailureDetector.RestartTimeout;
+    /// <summary>While its agent restarts, the pod may be running, or may have ended and left writes in the page cache.</summary>
+    public static readonly TimeSpan LostOtherwise = FailureDetector.RestartTimeout;
 
     /// <summary>
     /// How long the rebuild of a record repeats a pod check that fails. The volume cannot fail over meanwhile. After that the node loses
@@ -65,6 +68,7 @@ public static class ConsumerPlanner
         plan = plan with
         {
             PodsToCheck = input.Intent.Delete ? users : requests.Length == 0 ? [] : [.. requests.Select(r => r.Node), .. users],
+            PodsToWatch = [.. users.Where(n => !FrontOn(input, n).Answers)],
             Revoked = [.. record.Consumers.Except(plan.Consumers).Select(c => new Revocation(c.Node, IsLost: kept.Contains(c)))],
             Waiting = [.. plan.Waiting.Take(MaxWaiting)],
         };
@@ -116,6 +120,8 @@ public static class ConsumerPlanner
 
     private static ConsumerPlan ForRequests(VolumeInput input, VolumeRecord record, List<VolumeConsumer> kept, ObservedFront[] requests)
     {
+        // A dead node must not block clones and guests, or a pod on the node that shares the volume. None of them makes a request.
+        kept = [.. kept.Where(c => FrontOn(input, c.Node).Answers || !IsLost(input, c, TimeSpan.MaxValue))];
         VolumeConsumer? granted = null;
         List<WaitingConsumer> waiting = [];
         foreach (ObservedFront request in requests)
@@ -126,7 +132,7 @@ public static class ConsumerPlanner
                 continue;
             }
 
-            List<VolumeConsumer> others = [.. kept.Where(c => !IsLost(input, c, LostWithPod))];
+            List<VolumeConsumer> others = [.. kept.Where(c => !IsLost(input, c, LostOtherwise))];
             if (pod.HasPod != true)
             {
                 waiting.Add(new() { Node = request.Node, Message = $"{request.Node} may not use the volume: {pod.Reason}" });
@@ -183,10 +189,12 @@ public static class ConsumerPlanner
     private static bool MayBeInUse(VolumeInput input, VolumeConsumer consumer) =>
         FrontOn(input, consumer.Node) is var front && (!front.Answers || front.Uses(consumer));
 
-    private static bool IsLost(VolumeInput input, VolumeConsumer consumer, TimeSpan withPod) =>
+    private static bool IsLost(VolumeInput input, VolumeConsumer consumer, TimeSpan timeout) =>
         FrontOn(input, consumer.Node) is { Answers: false, SilentFor: var silent }
-            ? silent >= withPod || (silent >= LostWithoutPod && HasPod(input, consumer.Node) == false)
-            : input.Pods.GetValueOrDefault(consumer.Node) is { IsAbandoned: true };
+            ? silent >= timeout || (silent >= LostIfAbandoned && IsAbandoned(input, consumer.Node))
+            : IsAbandoned(input, consumer.Node);
+
+    private static bool IsAbandoned(VolumeInput input, string node) => input.Pods.GetValueOrDefault(node) is { IsAbandoned: true };
 
     private static bool Fits(List<VolumeConsumer> consumers, ConsumerAccess access) =>
         consumers.Count == 0
@@ -200,7 +208,7 @@ public static class ConsumerPlanner
             : "only one node can use it at a time";
         return $"the volume is in use on {users}, and {rule}. "
             + (consumers.FirstOrDefault(c => !FrontOn(input, c.Node).Answers) is { } silent
-                ? $"The agent of {silent.Node} does not answer. It loses the volume after {LostWithPod.TotalSeconds:0} s of silence"
+                ? $"The agent of {silent.Node} does not answer. It loses the volume after {LostOtherwise.TotalSeconds:0} s of silence"
                 : "Stop the pod that uses it there");
     }
 

@@ -21,6 +21,6 @@ public sealed record PodCheck(bool? HasPod, string Reason = "")
 {
     public static readonly PodCheck Found = new(true);
 
-    /// <summary>The node has no such pod, and Kubernetes has lost its kubelet. Nothing on that node will unmount the volume.</summary>
+    /// <summary>The node has no such pod, and its kubelet is lost. Nothing on that node will unmount the volume.</summary>
     public bool IsAbandoned { get; init; }
 }

@@ -3,6 +3,7 @@ using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
+using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
 using Colo.Operator.Provisioning;
 using k8s;
@@ -33,8 +34,9 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
     public IReadOnlyDictionary<string, PodCheck> Results(PodChecks checks) => checks.Results(time);
 
     /// <summary>Returns at once. A check outlives the reconcile, and its result queues the volume.</summary>
-    public void Start(Resource<ReplicatedVolume> volume, PodChecks checks, IEnumerable<string> nodes)
+    public void Start(Resource<ReplicatedVolume> volume, PodChecks checks, ConsumerPlan plan)
     {
+        IEnumerable<string> nodes = plan.PodsToCheck.Concat(plan.PodsToWatch.Where(n => !Results(checks).ContainsKey(n)));
         foreach (string node in nodes.Where(n => checks.TryBegin(n, time)))
         {
             _ = RunAsync(volume, checks, node);
@@ -94,8 +96,9 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
         return new(false, $"no pod on that node uses the claim {claim}") { IsAbandoned = IsKubeletLost(node) };
     }
 
-    private bool IsKubeletLost(string node) => cluster.Nodes.Any(
-        n => n.Key.Name == node && n.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "Unknown" }) == true);
+    /// <summary>The node was deleted, or this operator or Kubernetes has given up on it.</summary>
+    private bool IsKubeletLost(string node) => cluster.Nodes.Where(n => n.Key.Name == node).All(
+        n => LostNodeTaint.IsOn(n.Value) || n.Value.Status?.Conditions?.Any(c => c is { Type: "Ready", Status: "Unknown" }) == true);
 
     /// <summary>The PersistentVolume has priority, because it can be bound to another claim later.</summary>
     private async Task<ObjectKey?> ClaimOfAsync(Resource<ReplicatedVolume> volume, CancellationToken token)

@@ -69,7 +69,7 @@ internal sealed class VolumeWorker(
             return await PublishResultAsync(session, requests, decision.WithoutActions(), token);
         }
 
-        pods.Start(session.Volume, session.PodChecks, plan.Consumers.PodsToCheck);
+        pods.Start(session.Volume, session.PodChecks, plan.Consumers);
         using WorkerLimit.Slot slot = limit.Open();
         if (slot.TryTake(plan, session.Volume.Key.Namespace) is { } busy)
         {

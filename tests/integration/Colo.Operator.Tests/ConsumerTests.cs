@@ -39,6 +39,28 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
+    public async Task A_lost_node_without_a_pod_is_revoked_although_no_other_node_asks()
+    {
+        await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
+        await Cluster.CreateAsync(
+            "/api/v1/nodes",
+            $$"""{"metadata": {"name": "{{x.Name}}"}, "spec": {"taints": [{"key": "colo.dev/node-lost", "effect": "NoSchedule"}]} }""");
+        StartCsiOperator();
+        FrontStatus request = await CreateVolumeAsync();
+        await Cluster.CreateClaimAsync("data", Volume);
+        await Cluster.CreatePodAsync("first", x.Name, "data");
+        x.Front = request;
+        await GrantedAsync(x);
+
+        await Cluster.Server.SendAsync(HttpMethod.Delete, Cluster.PodPath("first") + "?gracePeriodSeconds=0");
+        await x.KillAsync();
+
+        await Cluster.EventAsync(Volume, "ConsumerRevoked");
+        (await Cluster.StatusAsync(Volume, "consumers")).ShouldBeNull();
+        await Cluster.Server.SendAsync(HttpMethod.Delete, $"/api/v1/nodes/{x.Name}");
+    }
+
+    [Fact]
     public async Task A_consumer_survives_a_lost_record_and_holds_up_the_deletion_until_it_is_done()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");

@@ -167,6 +167,7 @@ internal sealed partial class ConsumerGate
         await ReadAsync(token);
         lock (guard)
         {
+            EvictRevokedLocked(Known);
             bool isInUse = Known is not { Consumers.Count: 0 } || guests.Count > 0 || !evicted.IsCompleted
                 || admissions.Exists(a => a.Export?.Connections.Count > 0 || a.Link is { Drained.IsCompleted: false });
             return primary.AwaitsFill() ? FilledExports.Refusal
@@ -280,12 +281,14 @@ internal sealed partial class ConsumerGate
     private void RequireNamedLocked(FrontTarget target)
     {
         VolumeRecord? record = Known;
-        EvictLocked(a => record?.ConsumerOn(a.Node)?.Token != a.Token);
+        EvictRevokedLocked(record);
         if ((isClosed ? "its replica is being closed" : RefusalOf(target, record)) is { } refusal)
         {
             throw new IOException(readFailure is { } failure ? $"{refusal} ({failure})" : refusal);
         }
     }
+
+    private void EvictRevokedLocked(VolumeRecord? record) => EvictLocked(a => record?.ConsumerOn(a.Node)?.Token != a.Token);
 
     private void AdmitLocked(Admission admission)
     {

@@ -28,6 +28,8 @@ public sealed class AgentInProcess : IAsyncDisposable
 
     public IVolumeFronts Fronts => app.Services.GetRequiredService<IVolumeFronts>();
 
+    public ConsumerGates Gates => app.Services.GetRequiredService<ConsumerGates>();
+
     public static async Task<AgentInProcess> StartAsync(AgentCommandLine commandLine, params IEnumerable<string> extra)
     {
         Directory.CreateDirectory(commandLine.Root);

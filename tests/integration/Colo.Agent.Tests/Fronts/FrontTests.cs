@@ -191,6 +191,20 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     }
 
     [Fact]
+    public async Task The_open_connection_of_a_revoked_consumer_does_not_block_a_clone()
+    {
+        string uid = await nodes.CreateAsync("x", "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("y", uid);
+        ConsumerGate gate = nodes.User("x").Gates.Of(uid);
+        (await gate.RefusalOfCopyAsync(CancellationToken.None)).ShouldNotBeNull();
+
+        nodes.Change(uid, r => r with { Consumers = [] });
+
+        await Eventually.TrueAsync(async () => await gate.RefusalOfCopyAsync(CancellationToken.None) is null, "the volume may be copied");
+        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+    }
+
+    [Fact]
     public async Task A_forced_failover_fails_the_front_for_good()
     {
         string uid = await nodes.CreateAsync("a", "b");

@@ -47,8 +47,12 @@ internal sealed class FrontUsers(SimWorld world)
     public long Writes => writes.Count;
 
     /// <summary>The state that the operator reads from Kubernetes.</summary>
-    public IReadOnlyDictionary<string, PodCheck> Pods =>
-        world.Machines.ToDictionary(m => m.Node, m => m == wanted?.Machine ? PodCheck.Found : new(false, "no pod"), StringComparer.Ordinal);
+    public IReadOnlyDictionary<string, PodCheck> Pods => world.Machines.ToDictionary(
+        m => m.Node,
+        m => m == wanted?.Machine
+            ? PodCheck.Found
+            : new(false, "no pod") { IsAbandoned = !m.IsUp || world.Network.IsCut(SimOperator.Node, m.Node) },
+        StringComparer.Ordinal);
 
     public void Sends(FrontUser user, int value) => writes[value] = (user, false);
 

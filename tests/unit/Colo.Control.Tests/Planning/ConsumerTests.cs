@@ -8,6 +8,7 @@ public sealed class ConsumerTests
     private const ConsumerAccess Shared = ConsumerAccess.Shared;
 
     private static readonly PodCheck NoPod = new(false, "no pod");
+    private static readonly PodCheck Abandoned = NoPod with { IsAbandoned = true };
     private static readonly VolumeConsumer X = new("x", 5, Exclusive);
     private static readonly VolumeIntent Delete = VolumeIntent.None with { Delete = true };
 
@@ -82,8 +83,16 @@ public sealed class ConsumerTests
     }
 
     [Fact]
-    public void A_silent_consumer_keeps_its_grant_while_no_other_node_asks() =>
-        Next(With(Input([X], Silent("x", 3600)), "x", NoPod)).ShouldBeNull();
+    public void Without_a_request_a_consumer_is_revoked_only_if_its_agent_its_pod_and_its_kubelet_are_gone()
+    {
+        VolumeInput input = Input([X], Silent("x", 3600));
+
+        VolumePlanner.Plan(input).Consumers.PodsToWatch.ShouldBe(["x"]);
+        Next(input).ShouldBeNull();
+        Next(With(input, "x", NoPod)).ShouldBeNull();
+        Next(With(Input([X], Uses(X)), "x", Abandoned)).ShouldBeNull();
+        VolumePlanner.Plan(With(input, "x", Abandoned)).Consumers.Revoked.ShouldBe([new("x", IsLost: true)]);
+    }
 
     [Fact]
     public void A_consumer_that_a_new_leader_has_not_heard_keeps_its_grant()
@@ -93,14 +102,17 @@ public sealed class ConsumerTests
     }
 
     [Theory]
-    [InlineData(false, 2.9, false)]
-    [InlineData(false, 3, true)]
-    [InlineData(true, 29, false)]
-    [InlineData(null, 29, false)]
-    [InlineData(true, 30, true)]
-    public void A_silent_consumer_loses_the_volume_soon_only_if_its_pod_is_gone(bool? hasPod, double seconds, bool isRevoked)
+    [InlineData(false, true, 2.9, false)]
+    [InlineData(false, true, 3, true)]
+    [InlineData(false, false, 29, false)]
+    [InlineData(true, false, 29, false)]
+    [InlineData(null, false, 29, false)]
+    [InlineData(true, false, 30, true)]
+    public void A_silent_consumer_loses_the_volume_soon_only_if_its_pod_and_its_kubelet_are_gone(
+        bool? hasPod, bool isAbandoned, double seconds, bool isRevoked)
     {
-        ConsumerPlan plan = VolumePlanner.Plan(With(Input([X], Silent("x", seconds), Asks("y")), "x", new(hasPod))).Consumers;
+        PodCheck pod = new(hasPod) { IsAbandoned = isAbandoned };
+        ConsumerPlan plan = VolumePlanner.Plan(With(Input([X], Silent("x", seconds), Asks("y")), "x", pod)).Consumers;
 
         plan.Revoked.ShouldBe(isRevoked ? [new Revocation("x", IsLost: true)] : []);
         plan.Granted.ShouldBe(isRevoked ? new("y", 13, Exclusive) : null);
@@ -113,7 +125,7 @@ public sealed class ConsumerTests
         VolumeInput input = Input([X], Uses(X), Asks("y"));
 
         Next(With(input, "x", NoPod)).ShouldBeNull();
-        VolumePlanner.Plan(With(input, "x", NoPod with { IsAbandoned = true })).Consumers.Revoked.ShouldBe([new("x", IsLost: true)]);
+        VolumePlanner.Plan(With(input, "x", Abandoned)).Consumers.Revoked.ShouldBe([new("x", IsLost: true)]);
     }
 
     [Fact]
@@ -132,7 +144,7 @@ public sealed class ConsumerTests
         VolumeConsumer former = X with { Access = Shared };
         VolumeInput Replaced(ObservedFront front) => With(Input([former], front, Asks("y", Shared)), "x", NoPod);
 
-        Next(Replaced(Silent("x", 3))).ShouldBe([new("y", 13, Shared)]);
+        Next(Replaced(Silent("x", 30))).ShouldBe([new("y", 13, Shared)]);
         Next(Replaced(Silent("x", 1))).ShouldBeNull();
         Next(Replaced(Uses(former))).ShouldBeNull();
         VolumePlanner.Plan(Replaced(Uses(former))).Consumers.PodsToCheck.ShouldBe(["y", "x"]);
@@ -195,8 +207,11 @@ public sealed class ConsumerTests
     [InlineData(false, 3, true)]
     public void A_deletion_does_not_block_on_a_dead_consumer(bool hasPod, double seconds, bool isDeleted)
     {
-        VolumeInput input =
-            With(Input([X], Silent("x", seconds)), "x", new(hasPod)) with { Intent = Delete, DeadNodeGrace = TimeSpan.FromMinutes(5) };
+        VolumeInput input = With(Input([X], Silent("x", seconds)), "x", hasPod ? PodCheck.Found : Abandoned) with
+        {
+            Intent = Delete,
+            DeadNodeGrace = TimeSpan.FromMinutes(5),
+        };
 
         (VolumePlanner.Plan(input).State == VolumeState.Deleting).ShouldBe(isDeleted);
         Next(input).ShouldBe(isDeleted ? [] : null);
