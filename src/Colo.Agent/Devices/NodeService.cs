@@ -28,9 +28,6 @@ internal sealed record StageRequest(string Name, string StagingPath, VolumeCapab
 /// <summary>The CSI Node service. Validates each request and limits its wait. <see cref="StagedVolumes"/> does the work.</summary>
 internal sealed class NodeService(AgentOptions options, StagedVolumes volumes) : Node.NodeBase
 {
-    /// <summary>The operator accepts no report with more fronts.</summary>
-    private const int MaxVolumes = 256;
-
     /// <summary>The limit of a Kubernetes object's name.</summary>
     private const int MaxNameLength = 253;
 
@@ -53,7 +50,7 @@ internal sealed class NodeService(AgentOptions options, StagedVolumes volumes) :
         Task.FromResult(new NodeGetInfoResponse
         {
             NodeId = options.NodeName,
-            MaxVolumesPerNode = MaxVolumes,
+            MaxVolumesPerNode = Contracts.NodeStatus.MaxFronts,
             AccessibleTopology = new() { Segments = { [CsiDriver.TopologyKey] = options.NodeName } },
         });
 

@@ -103,7 +103,14 @@ internal sealed partial class StagedVolumes
         front = front with { CacheFile = Path.Combine(CacheDirectory, front.Uid) };
         string prefix = request.Name[..Math.Min(request.Name.Length, MaxDevicePrefixLength)];
         string device = $"{prefix}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}";
-        return Add(new(front, device, request.StagingPath, request.Filesystem, BootId.Current) { Targets = [] });
+        try
+        {
+            return Add(new(front, device, request.StagingPath, request.Filesystem, BootId.Current) { Targets = [] });
+        }
+        catch (TooManyFrontsException e)
+        {
+            throw Error(StatusCode.ResourceExhausted, e.Message);
+        }
     }
 
     private async Task<LoopDevice> AttachAsync(StagedVolume volume, CancellationToken token)

@@ -209,9 +209,9 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     /// <summary>The fronts of an unreachable agent do not count, so all of them change when it is back.</summary>
     private void KeepFronts(NodeStatus now)
     {
-        if (now.Fronts.Count > ReportLimits.MaxFronts)
+        if (now.Fronts.Count > NodeStatus.MaxFronts)
         {
-            throw new InvalidDataException($"it reports {now.Fronts.Count} fronts, and at most {ReportLimits.MaxFronts} are allowed");
+            throw new InvalidDataException($"it reports {now.Fronts.Count} fronts, and at most {NodeStatus.MaxFronts} are allowed");
         }
 
         Dictionary<string, FrontStatus> before = fronts;

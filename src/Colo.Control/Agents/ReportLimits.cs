@@ -13,9 +13,6 @@ internal static class ReportLimits
     /// <summary>An ordinary status of a volume has less than 1 KiB. Its longest part is an error message.</summary>
     public const int MaxStatusBytes = 16 << 10;
 
-    /// <summary>The volumes that the pods of one node use.</summary>
-    public const int MaxFronts = 256;
-
     /// <summary>The front of a claim's volume has about 110 bytes. This status and one of a volume fit into a small reply.</summary>
     public const int MaxNodeStatusBytes = 47 << 10;
 
@@ -35,7 +32,7 @@ internal static class ReportLimits
     public const int MaxStatusFields = 1024;
 
     /// <summary>A front counts as six fields.</summary>
-    public const int MaxNodeStatusFields = MaxStatusFields + (MaxFronts * 6);
+    public const int MaxNodeStatusFields = MaxStatusFields + (NodeStatus.MaxFronts * 6);
 
     /// <summary>Fields of one reply at all depths.</summary>
     public const int MaxReplyFields = MaxStatuses * 160;

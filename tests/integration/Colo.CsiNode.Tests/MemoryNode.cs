@@ -65,11 +65,14 @@ internal sealed class MemoryVolume(int lengthBytes)
     /// <summary>Applies to the next front.</summary>
     public Task<long> Grant { get; set; } = Task.FromResult(1L);
 
+    public bool IsNodeFull { get; set; }
+
     /// <summary>The open front.</summary>
     public MemoryFront? Front { get; private set; }
 
-    public MemoryFront Open(FrontSpec spec) =>
-        Front = Front is null ? new(this, spec) : throw new InvalidOperationException("the volume has an open front");
+    public MemoryFront Open(FrontSpec spec) => IsNodeFull
+        ? throw new TooManyFrontsException("The node is full.")
+        : Front = Front is null ? new(this, spec) : throw new InvalidOperationException("the volume has an open front");
 
     internal sealed class MemoryFront(MemoryVolume volume, FrontSpec spec) : IVolumeFront
     {

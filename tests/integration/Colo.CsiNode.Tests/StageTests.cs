@@ -134,6 +134,14 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
+    public async Task A_node_at_its_limit_of_volumes_refuses_a_stage()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("block");
+        volume.IsNodeFull = true;
+        (await claim.StageAsync().ShouldFailAsync(StatusCode.ResourceExhausted)).ShouldBe("The node is full.");
+    }
+
+    [Fact]
     public async Task A_stage_that_waits_for_its_grant_says_why_and_can_be_repeated()
     {
         (Claim claim, MemoryVolume volume) = host.Create("block");

@@ -8,8 +8,11 @@ public interface IVolumeFronts
 {
     /// <summary>Opens a front and reports it to the operator. Returns without waiting. The caller disposes the front.</summary>
     /// <exception cref="InvalidOperationException">The volume has an open front on this node.</exception>
+    /// <exception cref="TooManyFrontsException">The node has <see cref="NodeStatus.MaxFronts"/> fronts.</exception>
     IVolumeFront Open(FrontSpec spec);
 }
+
+public sealed class TooManyFrontsException(string message) : Exception(message);
 
 /// <param name="Token">0 for a new front, or the stored token of a front that is resumed after a restart of the agent.</param>
 public sealed record FrontSpec(string Namespace, string Name, string Uid, long LengthBytes, ConsumerAccess Access, long Token)

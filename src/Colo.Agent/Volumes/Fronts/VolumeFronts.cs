@@ -26,6 +26,13 @@ public sealed class VolumeFronts(AgentOptions options, RecordStores records, Pri
                 throw new InvalidOperationException($"volume {spec.Namespace}/{spec.Name} is already open on node {options.NodeName}");
             }
 
+            // A resumed front was counted when it was new.
+            if (spec.Token == 0 && fronts.Count >= NodeStatus.MaxFronts)
+            {
+                throw new TooManyFrontsException(
+                    $"Node {options.NodeName} already uses or waits for {NodeStatus.MaxFronts} volumes, which is its limit.");
+            }
+
             FrontNode node = new(options.NodeName, links.OpenAsync, reports, TimeProvider.System, logs.CreateLogger<VolumeFront>());
             return fronts[spec.Uid] = VolumeFront.Start(spec, record, node);
         }

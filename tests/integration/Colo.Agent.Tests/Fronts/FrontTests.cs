@@ -205,6 +205,22 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     }
 
     [Fact]
+    public async Task A_node_opens_no_more_fronts_than_the_operator_accepts()
+    {
+        IVolumeFront[] fronts = [.. Enumerable.Range(0, NodeStatus.MaxFronts).Select(i => nodes.Open("x", $"many-{i}"))];
+        try
+        {
+            Should.Throw<TooManyFrontsException>(() => nodes.Open("x", "one-more")).Message.ShouldContain("256 volumes");
+            await fronts[0].DisposeAsync();
+            fronts[0] = nodes.Open("x", "one-more");
+        }
+        finally
+        {
+            await Task.WhenAll(fronts.Select(front => front.DisposeAsync().AsTask()));
+        }
+    }
+
+    [Fact]
     public async Task A_forced_failover_fails_the_front_for_good()
     {
         string uid = await nodes.CreateAsync("a", "b");

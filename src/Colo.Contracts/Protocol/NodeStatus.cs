@@ -1,0 +1,7 @@
+namespace Colo.Contracts;
+
+public sealed partial class NodeStatus
+{
+    /// <summary>The volumes that one node uses or asks for. The agent opens no more, and the operator rejects a report with more.</summary>
+    public const int MaxFronts = 256;
+}
