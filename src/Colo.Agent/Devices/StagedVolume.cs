@@ -38,6 +38,9 @@ internal sealed class StagedVolume(string directory, StageState state, IVolumeFr
     /// <summary>When the kubelet last tried to stage the volume, as a timestamp of the TimeProvider.</summary>
     public long LastWanted { get; set; }
 
+    /// <summary>The last call was the stage that obtained the grant. So the operator has just checked the other consumer.</summary>
+    public bool HasNewGrant { get; set; }
+
     /// <summary>True if the device only gives errors, and always will.</summary>
     public bool IsBroken => isLost || front.IsRevoked;
 

@@ -11,7 +11,14 @@ internal sealed partial class StagedVolumes
     /// Stages the volume again if its device is broken. The kubelet does not, if a new pod follows the former one on the same node.
     /// </summary>
     public Task PublishAsync(StageRequest request, string target, bool isReadOnly, CancellationToken token) => RunAsync(
-        request.Name, "publish", async () => await BindAsync(await EnsureStagedAsync(request, token), request, target, isReadOnly), token);
+        request.Name,
+        "publish",
+        async () =>
+        {
+            await ConfirmGrantAsync(request.Name, target, token);
+            await BindAsync(await EnsureStagedAsync(request, token), request, target, isReadOnly);
+        },
+        token);
 
     public Task UnpublishAsync(string name, string target, CancellationToken token) =>
         RunAsync(name, "unpublish", () => UnbindAsync(name, target), token);
@@ -44,6 +51,35 @@ internal sealed partial class StagedVolumes
 
         VolumeCondition condition = new() { Abnormal = fault is not null, Message = fault ?? "The volume works." };
         return new() { Usage = { usage }, VolumeCondition = condition };
+    }
+
+    /// <summary>
+    /// The operator does not see a pod that reuses a stage. That pod may replace one that was deleted by force on the other consumer's
+    /// node, and still writes. So it needs a grant of its own, or must be alone.
+    /// </summary>
+    private async Task ConfirmGrantAsync(string name, string target, CancellationToken token)
+    {
+        if (volumes.GetValueOrDefault(name) is not { IsBroken: false, Front.Granted.IsCompleted: true } volume)
+        {
+            return;
+        }
+
+        bool isChecked = volume.HasNewGrant;
+        volume.HasNewGrant = false;
+        if (isChecked || await ToolsOf(name).MountedAtAsync(target) is not null
+            || await volume.Front.ConfirmGrantAsync(token) is not { } other)
+        {
+            return;
+        }
+
+        if (await FindPublishedAsync(volume, except: null) is { } published)
+        {
+            throw Error(
+                StatusCode.Unavailable,
+                $"Volume {name} is in use on {other} and at {published}. A further pod can start when one of them has released it.");
+        }
+
+        await ReleaseAsync(volume);
     }
 
     private async Task BindAsync(StagedVolume volume, StageRequest request, string target, bool isReadOnly)

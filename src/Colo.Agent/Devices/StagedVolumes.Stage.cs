@@ -21,8 +21,16 @@ internal sealed partial class StagedVolumes
     /// </summary>
     private static readonly TimeSpan LastCloseTimeout = TimeSpan.FromSeconds(10);
 
-    public Task StageAsync(StageRequest request, CancellationToken token) =>
-        RunAsync(request.Name, "stage", () => EnsureStagedAsync(request, token), token);
+    public Task StageAsync(StageRequest request, CancellationToken token) => RunAsync(
+        request.Name,
+        "stage",
+        async () =>
+        {
+            StagedVolume? former = volumes.GetValueOrDefault(request.Name);
+            StagedVolume volume = await EnsureStagedAsync(request, token);
+            volume.HasNewGrant = volume != former;
+        },
+        token);
 
     public Task UnstageAsync(string name, string stagingPath, CancellationToken token) => RunAsync(
         name,

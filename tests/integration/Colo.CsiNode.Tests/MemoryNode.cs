@@ -67,6 +67,8 @@ internal sealed class MemoryVolume(int lengthBytes)
 
     public bool IsNodeFull { get; set; }
 
+    public string? SharedWith { get; set; }
+
     /// <summary>The open front.</summary>
     public MemoryFront? Front { get; private set; }
 
@@ -87,6 +89,8 @@ internal sealed class MemoryVolume(int lengthBytes)
         public long LengthBytes => volume.Disk.LengthBytes;
 
         public DeviceCapabilities Capabilities => volume.Disk.Capabilities;
+
+        public Task<string?> ConfirmGrantAsync(CancellationToken token) => Task.FromResult(volume.SharedWith);
 
         public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
             Run(disk => disk.ReadAsync(offsetBytes, destination));

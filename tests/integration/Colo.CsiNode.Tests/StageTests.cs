@@ -134,6 +134,32 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
+    public async Task A_further_pod_never_uses_an_old_grant_beside_another_node()
+    {
+        (Claim claim, MemoryVolume volume) = host.Create("block");
+        claim = claim with { Mode = Mode.MultiNodeMultiWriter };
+        volume.SharedWith = "node-b";
+        await claim.StageAsync();
+        MemoryVolume.MemoryFront first = volume.Front.ShouldNotBeNull();
+        await claim.PublishAsync("target");
+        await claim.PublishAsync("target");
+        volume.Front.ShouldBeSameAs(first);
+
+        (await Node.Client.NodePublishVolumeAsync(claim.PublishRequest("successor")).ShouldFailAsync(StatusCode.Unavailable))
+            .ShouldContain("in use on node-b");
+        await claim.UnpublishAsync("target");
+        await claim.PublishAsync("successor");
+        MemoryVolume.MemoryFront second = volume.Front.ShouldNotBeNull();
+        second.ShouldNotBeSameAs(first, "the operator decides again");
+
+        volume.SharedWith = null;
+        await claim.PublishAsync();
+        volume.Front.ShouldBeSameAs(second);
+        await claim.UnpublishAsync("successor");
+        await claim.StopPodAsync();
+    }
+
+    [Fact]
     public async Task A_node_at_its_limit_of_volumes_refuses_a_stage()
     {
         (Claim claim, MemoryVolume volume) = host.Create("block");

@@ -10,8 +10,9 @@ namespace Colo.Agent.Volumes;
 /// front, it closes the connections that the front replaces and waits until their last request has ended.
 /// </summary>
 /// <remarks>
-/// The gate reads the record only if the newest one that it knows would refuse the caller. That is safe, because a successor is admitted
-/// only by a record that no longer names its predecessor. A new gate knows no record from before its primary was opened.
+/// The gate reads the record only if the newest one that it knows would refuse the caller, or names two consumers. That is safe, because a
+/// successor is admitted only by a record that no longer names its predecessor. A new gate knows no record from before its primary was
+/// opened.
 /// </remarks>
 internal sealed partial class ConsumerGate
 {
@@ -204,9 +205,16 @@ internal sealed partial class ConsumerGate
             throw new IOException($"its replica has term {primary.Spec.Term}, not {target.Term}");
         }
 
-        if (RefusalOf(target, Known) is not null)
+        // A front that shares the volume reconnects to have a revoked consumer cut off. So an older record must not admit it.
+        bool isShared = Known is { Consumers.Count: > 1 };
+        if (isShared || RefusalOf(target, Known) is not null)
         {
             await ReadAsync(token);
+        }
+
+        if (isShared && readFailure is { } failure)
+        {
+            throw new IOException($"it cannot read the record ({failure})");
         }
 
         Task<PrimaryCache?> cache;

@@ -42,4 +42,11 @@ public interface IVolumeFront : IBlockDevice
 
     /// <summary>Every request fails for good: the grant was revoked, the volume was deleted, or acknowledged writes may be lost.</summary>
     bool IsRevoked { get; }
+
+    /// <summary>
+    /// Checks the grant before a further pod uses this front. Returns the node that shares the volume. Null: no other node can write to
+    /// it, or this front is now revoked.
+    /// </summary>
+    /// <exception cref="IOException">The record cannot be read.</exception>
+    Task<string?> ConfirmGrantAsync(CancellationToken token);
 }

@@ -31,6 +31,30 @@ internal sealed partial class VolumeFront
     private PrimaryCache? lastCache;
     private (FrontTarget Target, CancellationTokenSource Left, Task Linking)? following;
 
+    public async Task<string?> ConfirmGrantAsync(CancellationToken token)
+    {
+        await Granted.WaitAsync(token);
+        VolumeRecord read = await TryReadAsync(token) ?? throw new IOException("it has no valid record");
+        if (FailIfRevoked(read))
+        {
+            return null;
+        }
+
+        if (read.Consumers.FirstOrDefault(c => c.Node != node.Name) is { } other)
+        {
+            return other.Node;
+        }
+
+        if (spec.Access == ConsumerAccess.Shared)
+        {
+            // The primary cuts off the revoked consumers before it accepts the next link.
+            (await WaitForLinkAsync().WaitAsync(token))?.End("a further pod uses the volume");
+            await WaitForLinkAsync().WaitAsync(token);
+        }
+
+        return null;
+    }
+
     /// <summary>Reads the record while there is no link or a request is stalled. A front whose requests flow reads nothing.</summary>
     private async Task WatchRecordAsync(CancellationToken token)
     {
@@ -112,17 +136,8 @@ internal sealed partial class VolumeFront
             return;
         }
 
-        if (grant == 0 && !TryObtainGrant(read))
+        if ((grant == 0 && !TryObtainGrant(read)) || FailIfRevoked(read))
         {
-            return;
-        }
-
-        // A record that is older than the grant was restored from a backup, and revokes nothing.
-        if (read.Revision > grant && read.ConsumerOn(node.Name)?.Token != grant)
-        {
-            Fail(
-                $"Node {node.Name} may no longer use the volume: it was given to another node, or a failover discarded writes. "
-                + "Recreate the pod.");
             return;
         }
 
@@ -136,6 +151,18 @@ internal sealed partial class VolumeFront
 
         (record, recordObstacle) = (read, null);
         Signal(ref recordRead);
+    }
+
+    /// <summary>A record that is older than the grant was restored from a backup, and revokes nothing.</summary>
+    private bool FailIfRevoked(VolumeRecord read)
+    {
+        bool isRevoked = read.Revision > grant && read.ConsumerOn(node.Name)?.Token != grant;
+        if (isRevoked)
+        {
+            Fail($"Node {node.Name} may no longer use the volume: it counted as lost, or a failover discarded writes. Recreate the pod.");
+        }
+
+        return isRevoked;
     }
 
     /// <summary>

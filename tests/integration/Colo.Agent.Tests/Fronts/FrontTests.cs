@@ -134,6 +134,36 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         (await guest.Writer.Journal.VerifyAsync(source)).EnsureSuccess();
     }
 
+    [Theory]
+    [InlineData("a")]
+    [InlineData("x")]
+    public async Task A_revoked_shared_consumer_writes_nothing_after_the_other_has_confirmed_its_grant(string primary)
+    {
+        string uid = await nodes.CreateAsync(primary, "b");
+        await using IVolumeFront lost = await nodes.OpenGrantedAsync("y", uid, ConsumerAccess.Shared);
+        await using IVolumeFront other = await nodes.OpenGrantedAsync("x", uid, ConsumerAccess.Shared);
+        (await other.ConfirmGrantAsync(CancellationToken.None)).ShouldBe("y");
+
+        nodes.Change(uid, r => r with { Consumers = [r.ConsumerOn("x")!] });
+        (await other.ConfirmGrantAsync(CancellationToken.None).WaitAsync(TimeSpan.FromMinutes(1))).ShouldBeNull();
+        (await other.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+
+        (await lost.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+        await other.ShouldHoldAsync(0xbb);
+    }
+
+    [Fact]
+    public async Task An_idle_front_notices_its_revocation_before_a_further_pod_uses_it()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using IVolumeFront front = await nodes.OpenGrantedAsync("x", uid);
+        nodes.Change(uid, r => r with { Consumers = [] });
+
+        await front.ConfirmGrantAsync(CancellationToken.None);
+
+        front.IsRevoked.ShouldBeTrue();
+    }
+
     [Fact]
     public async Task The_primary_admits_only_the_named_node_with_its_token_and_its_certificate_also_after_a_restart()
     {
