@@ -44,6 +44,8 @@ public sealed record LineageRecord
     /// </summary>
     public bool MayMissWrites { get; init; }
 
+    public CacheLosses Losses { get; init; }
+
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
@@ -79,6 +81,9 @@ public sealed record LineageRecord
     /// <summary>True if the peer's state was restored from a backup. A new copy on that node starts its count at 0.</summary>
     internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>
         node == PeerNode && writes < PeerWrites && (copy == PeerCopy || copy.IsNone || PeerCopy.IsNone);
+
+    /// <summary>From now on, the writes that this copy may lack are not copied back.</summary>
+    internal LineageRecord GiveUpMissingWrites() => MayMissWrites ? this with { MayMissWrites = false, Losses = Losses.GivenUp() } : this;
 
     internal LineageRecord Begin(GenerationId next) =>
         Current == next ? this : Current.IsNone ? this with { Current = next }
@@ -139,6 +144,8 @@ public sealed record LineageAnnouncement(
     public IReadOnlyList<GenerationId> History { get; init; } = [];
 
     public GenerationId PrimaryCopy { get; init; }
+
+    public CacheLosses Losses { get; init; }
 
     /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];

@@ -63,9 +63,9 @@ public sealed class ReplicaLineage
     /// <summary>Erases the current generation, because the disk changes without tracking (an older agent, a restored file).</summary>
     public ValueTask ForgetAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(record.Begin(default) with
+        await WriteAsync(record.Begin(default).GiveUpMissingWrites() with
         {
-            Base = default, Target = default, Attached = false, MayMissWrites = false, Suspects = [], AtRisk = [],
+            Base = default, Target = default, Attached = false, Suspects = [], AtRisk = [],
         });
         await EndMapAsync();
         await Activity.ClearAsync();
@@ -128,8 +128,15 @@ public sealed class ReplicaLineage
         }
 
         IReadOnlyList<int> leftover = Activity.Hot();
-        bool hasNewLife = record.HasNewLife || (record.Life.Length > 0 && record.Life != life);
-        LineageRecord next = record with { Life = life, HasNewLife = hasNewLife };
+        bool lostCache = record.Life.Length > 0 && record.Life != life;
+        LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache };
+        if (lostCache)
+        {
+            // Only with a secondary in sync does the activity log name all unflushed writes, so that they can be copied back.
+            CacheLosses losses = record.Losses with { Count = record.Losses.Count + 1 };
+            next = next with { Losses = record.Attached && !IsTracking ? losses : losses.GivenUp() };
+        }
+
         if (leftover.Count + record.Suspects.Count > 0 && record.Attached)
         {
             next = next with
@@ -153,11 +160,10 @@ public sealed class ReplicaLineage
         if (term.Value > next.Term)
         {
             GenerationId former = next.Base.IsNone ? next.Current : next.Base;
-            next = next.Begin(newGeneration()) with
+            next = next.Begin(newGeneration()).GiveUpMissingWrites() with
             {
                 Term = term.Value,
                 Base = former,
-                MayMissWrites = false,
                 PeerLife = "",
             };
         }
@@ -169,7 +175,7 @@ public sealed class ReplicaLineage
         if (!next.Base.IsNone)
         {
             MarkExtents(next.Suspects);
-            next = next with { Suspects = [], MayMissWrites = false };
+            next = next.GiveUpMissingWrites() with { Suspects = [] };
         }
 
         await map.SyncAsync();
@@ -203,12 +209,11 @@ public sealed class ReplicaLineage
         // Each interruption of a resync adds extents. Those that the record has no room for count as changed.
         int[] atRisk = [.. Activity.HotOrCooling().Union(record.AtRisk)];
         await MarkDoubtfulAsync(inFlight, record.Suspects.Concat(atRisk.Skip(ActivityLog.Capacity)));
-        await WriteAsync(record.Begin(newGeneration()) with
+        await WriteAsync(record.Begin(newGeneration()).GiveUpMissingWrites() with
         {
             Base = record.Base.IsNone ? record.Current : record.Base,
             Attached = false,
             ServedAlone = true,
-            MayMissWrites = false,
             Suspects = [],
             AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
             PeerLife = peerMayHaveLostWrites ? "" : record.PeerLife,
@@ -269,7 +274,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(next with { Suspects = [], MayMissWrites = false });
+        await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [] });
         return Announcement(node, from, plan == AttachPlan.Equal);
     });
 
@@ -325,6 +330,7 @@ public sealed class ReplicaLineage
             Attached = false,
             ServedAlone = false,
             MayMissWrites = false,
+            Losses = announcement.Losses,
             Suspects = [],
             AtRisk = [],
             PeerNode = announcement.PrimaryNode,
@@ -367,7 +373,7 @@ public sealed class ReplicaLineage
     private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
         {
-            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies,
+            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses,
         };
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)

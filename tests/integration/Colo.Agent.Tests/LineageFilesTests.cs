@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using System.Text.Json;
+using System.Text.Json.Nodes;
 using Colo.Agent.Volumes;
 using Colo.Blocks;
 using Colo.Linux;
@@ -26,6 +28,17 @@ public sealed class LineageFilesTests : IDisposable
     private string GuardPath => directory.File("lineage.seen");
 
     public void Dispose() => directory.Dispose();
+
+    [Fact]
+    public void The_cache_losses_are_stored_and_are_zero_in_the_record_of_an_older_agent()
+    {
+        byte[] json = LineageJson.Write(new LineageRecord { Losses = new(3, 2) });
+        JsonObject older = JsonNode.Parse(json)!.AsObject();
+        (older.Remove("cacheLosses") && older.Remove("lastUnrecoveredLoss")).ShouldBeTrue();
+
+        LineageJson.Read(json).Losses.ShouldBe(new(3, 2));
+        LineageJson.Read(JsonSerializer.SerializeToUtf8Bytes(older)).Losses.ShouldBe(new(0, 0));
+    }
 
     [Fact]
     public async Task The_map_of_another_volume_is_rejected()

@@ -134,7 +134,7 @@ internal sealed partial class ConsumerGate
 
         if (target.Purpose != GuestPurpose.Resume)
         {
-            return new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites);
+            return CurrentCache();
         }
 
         Task<PrimaryCache?> cache;

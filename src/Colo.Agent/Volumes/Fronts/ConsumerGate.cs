@@ -231,17 +231,20 @@ internal sealed partial class ConsumerGate
     /// A primary that has lost its cache copies the lost writes back, if its secondary is still in sync. A flush waits until that is done
     /// or given up. Returns null if the primary ends first, because a failover may then save the writes.
     /// </summary>
-    private async Task<PrimaryCache?> DescribeCacheAsync()
-    {
-        PrimaryCache cache = new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites);
-        return primary.Before.Life.Length == 0 || primary.Before.Life == primary.Life ? cache : await ownClient.FlushAsync() switch
+    private async Task<PrimaryCache?> DescribeCacheAsync() =>
+        primary.Before.Life.Length == 0 || primary.Before.Life == primary.Life ? CurrentCache() : await ownClient.FlushAsync() switch
         {
             BlockStatus.Shutdown => null,
             BlockStatus.Ok when primary.Replica.AttachedMode is AttachMode.Recopy or AttachMode.None =>
-                cache with { RecoveredLife = primary.Before.Life },
-            _ => cache,
+                CurrentCache() with { RecoveredLife = primary.Before.Life },
+            _ => CurrentCache(),
         };
-    }
+
+    /// <summary>Writes that are not copied back yet count as lost, because a link never gets a second description.</summary>
+    private PrimaryCache CurrentCache() => new(node, primary.Life, RecoveredLife: "", primary.Before.MayMissWrites)
+    {
+        Losses = primary.Replica.Lineage is { } lineage ? lineage.MayMissWrites ? lineage.Losses.GivenUp() : lineage.Losses : null,
+    };
 
     private string? RefusalOf(FrontTarget target, VolumeRecord? record) =>
         record is null ? "it has not read the record yet"

@@ -1,4 +1,6 @@
+using System.Globalization;
 using Colo.Blocks;
+using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -13,16 +15,30 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
 {
     private const string Complete = "complete";
 
+    /// <summary>Null if an older agent described the cache.</summary>
+    public CacheLosses? Losses { get; init; }
+
     /// <summary>The description of the NBD export.</summary>
-    public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}";
+    public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
+        + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
-        description?.Split('/') is [var life, var recovered, var state, ..]
+        description?.Split('/') is [var life, var recovered, var state, .. var rest]
             ? new(node, life, recovered, state != Complete)
-            : throw new IOException("its export has an invalid description");
+            {
+                Losses = rest is [var count, var unrecovered, ..] ? new(Number(count), Number(unrecovered)) : null,
+            }
+            : throw Invalid();
 
+    /// <summary>The lives reveal only a loss in the latest step. But they also work with an older agent, or a lost lineage.</summary>
     public bool HasWritesOf(PrimaryCache former) =>
-        Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites;
+        (Losses is not { } now || former.Losses is not { } before || now.HasWritesOf(before))
+        && (Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites);
+
+    private static long Number(string text) =>
+        long.TryParse(text, CultureInfo.InvariantCulture, out long number) ? number : throw Invalid();
+
+    private static IOException Invalid() => new("its export has an invalid description");
 }
 
 /// <summary>One connection of a front to a primary. It never reconnects.</summary>

@@ -21,7 +21,8 @@ internal static class LineageJson
     public static byte[] Write(LineageAnnouncement message) => JsonSerializer.SerializeToUtf8Bytes(
         new StoredAnnouncement(
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
-            [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value),
+            [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
+            message.Losses.Count, message.Losses.LastUnrecovered),
         LineageJsonContext.Default.StoredAnnouncement);
 
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
@@ -36,6 +37,7 @@ internal static class LineageJson
                 History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
                 Copies = FromStored(message.Copies ?? []),
                 PrimaryCopy = new(message.PrimaryCopy),
+                Losses = new(message.CacheLosses, message.LastUnrecoveredLoss),
             }
             : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
     }
@@ -61,6 +63,8 @@ internal static class LineageJson
         Attached = lineage.Attached,
         ServedAlone = lineage.ServedAlone,
         MayMissWrites = lineage.MayMissWrites,
+        CacheLosses = lineage.Losses.Count,
+        LastUnrecoveredLoss = lineage.Losses.LastUnrecovered,
         HasNewLife = lineage.HasNewLife,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
@@ -88,6 +92,7 @@ internal static class LineageJson
             // An older agent did not write this. The closest equivalent is a bitmap without an attached secondary.
             ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
             MayMissWrites = lineage.MayMissWrites,
+            Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss),
             HasNewLife = lineage.HasNewLife,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
@@ -134,6 +139,10 @@ internal sealed record StoredLineage
 
     public bool MayMissWrites { get; init; }
 
+    public long CacheLosses { get; init; }
+
+    public long LastUnrecoveredLoss { get; init; }
+
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
     public IReadOnlyList<int> AtRisk { get; init; } = [];
@@ -157,7 +166,8 @@ internal sealed record StoredCopy(string Node, Guid Content);
 
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
-    IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default);
+    IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
+    long CacheLosses = 0, long LastUnrecoveredLoss = 0);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(StoredLineage))]

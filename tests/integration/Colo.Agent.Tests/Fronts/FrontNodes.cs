@@ -82,7 +82,7 @@ public sealed class FrontNodes : IAsyncLifetime
     }
 
     public IVolumeFront Open(string node, string uid, ConsumerAccess access = ConsumerAccess.Exclusive, long token = 0) =>
-        users[node].Fronts.Open(new("test", uid, uid, SizeBytes, access, token));
+        users[node].Fronts.Open(new("test", uid, uid, SizeBytes, access, token) { CacheFile = directory.File($"cache-{node}-{uid}") });
 
     /// <summary>Opens a front and grants it. An exclusive grant revokes the former consumer.</summary>
     public async Task<IVolumeFront> OpenGrantedAsync(string node, string uid, ConsumerAccess access = ConsumerAccess.Exclusive)
@@ -101,10 +101,27 @@ public sealed class FrontNodes : IAsyncLifetime
         VolumeRecord next = Change(uid, r => r.TakenOver(r.Secondary, SecondaryState.InSync));
         VolumeRef volume = Ref(uid, next.Term);
         await Client(next.Primary).StopAsync(new StopRequest { Volume = volume, Failover = true, WaitForSecondary = true });
-        await Client(next.Secondary).PrepareAsync(Prepare(uid, next.Term, Role.Secondary));
-        await Client(next.Secondary).StartAsync(new StartRequest { Volume = volume });
-        await Client(next.Primary).AttachSecondaryAsync(
-            new AttachSecondaryRequest { Volume = volume, Peer = PeerOf(next.Secondary), Wait = true });
+        await AttachAsync(uid);
+    }
+
+    /// <summary>Returns when the secondary is in sync.</summary>
+    public async Task AttachAsync(string uid)
+    {
+        VolumeRecord record = Record(uid);
+        VolumeRef volume = Ref(uid, record.Term);
+        await Client(record.Secondary).PrepareAsync(Prepare(uid, record.Term, Role.Secondary));
+        await Client(record.Secondary).StartAsync(new StartRequest { Volume = volume });
+        await Client(record.Primary).AttachSecondaryAsync(
+            new AttachSecondaryRequest { Volume = volume, Peer = PeerOf(record.Secondary), Wait = true });
+    }
+
+    /// <summary>An agent that died during a slow flush assumes the same loss as after a power failure.</summary>
+    public async Task LoseCacheOfAAsync(string uid)
+    {
+        await A.KillAsync();
+        string memory = Directory.CreateDirectory(Path.Combine(A.BufferDirectory, "a", uid)).FullName;
+        await File.WriteAllTextAsync(Path.Combine(memory, "flush.slow"), "");
+        await A.StartAsync();
     }
 
     public async Task FailOverAsync(string uid, bool isForced = false, RecoveryPoint recorded = RecoveryPoint.LatestWrite)

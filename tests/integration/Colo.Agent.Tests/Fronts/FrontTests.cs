@@ -282,14 +282,37 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         (isFlushed ? await front.FlushAsync().BoundedAsync() : BlockStatus.Ok).ShouldBe(BlockStatus.Ok);
         string life = (await nodes.A.StatusAsync(uid)).Generation;
 
-        // An agent that died during a slow flush assumes the same loss as after a power failure.
-        await nodes.A.KillAsync();
-        string memory = Directory.CreateDirectory(Path.Combine(nodes.A.BufferDirectory, "a", uid)).FullName;
-        await File.WriteAllTextAsync(Path.Combine(memory, "flush.slow"), "");
-        await nodes.A.StartAsync();
+        await nodes.LoseCacheOfAAsync(uid);
 
         (await front.FlushAsync().BoundedAsync()).ShouldBe(expected);
         (await nodes.A.StatusAsync(uid)).Generation.ShouldNotBe(life);
+    }
+
+    [Theory]
+    [InlineData(false, false, BlockStatus.IoError)]
+    [InlineData(false, true, BlockStatus.Ok)]
+    [InlineData(true, false, BlockStatus.Ok)]
+    public async Task A_front_that_misses_a_lost_cache_and_a_switchover_fails_only_if_no_copy_has_its_writes(
+        bool hasSecondary, bool writesAfterTheLoss, BlockStatus expected)
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        if (!hasSecondary)
+        {
+            await nodes.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        }
+
+        await (writesAfterTheLoss ? nodes.LoseCacheOfAAsync(uid) : Task.CompletedTask);
+        IVolumeFront former = await nodes.OpenGrantedAsync("x", uid);
+        (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        await former.DisposeAsync();
+
+        await (writesAfterTheLoss ? Task.CompletedTask : nodes.LoseCacheOfAAsync(uid));
+        await (hasSecondary ? Task.CompletedTask : nodes.AttachAsync(uid));
+        await Eventually.TrueAsync(async () => await nodes.A.StatusAsync(uid) is { Connected: true, Resync: null }, "all is copied");
+        await nodes.SwitchOverAsync(uid);
+
+        await using IVolumeFront resumed = nodes.Open("x", uid, token: await former.Granted);
+        (await resumed.FlushAsync().BoundedAsync()).ShouldBe(expected);
     }
 
     [Theory]
