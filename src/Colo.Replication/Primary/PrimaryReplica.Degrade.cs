@@ -25,11 +25,20 @@ public sealed partial class PrimaryReplica
     /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
     /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once
     /// and drops the pages.</param>
-    private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false) => Degrade(
-        reason,
-        status,
-        ServeState.Replicating,
-        mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && Attached is { Link.Lost.IsCompleted: false });
+    private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false)
+    {
+        Attachment? secondary = Attached;
+        if (status == BlockStatus.NoSpace && secondary is { IsReadable: false })
+        {
+            fullSecondary.Note(secondary);
+        }
+
+        Degrade(
+            reason,
+            status,
+            ServeState.Replicating,
+            mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false });
+    }
 
     /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>
     /// <param name="from">The call does nothing in any other state.</param>

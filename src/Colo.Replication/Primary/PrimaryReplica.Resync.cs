@@ -206,6 +206,7 @@ public sealed partial class PrimaryReplica
 
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.IsReadable = true;
+            fullSecondary.Forget();
             return serve.State == ServeState.Replicating;
         }
         catch (ReplicationException e) when (e.Fault == ReplicationFault.CheckpointFailed)

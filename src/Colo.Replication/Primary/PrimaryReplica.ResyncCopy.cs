@@ -80,6 +80,11 @@ public sealed partial class PrimaryReplica
         public async Task<bool> CopyAllAsync()
         {
             Publish(ResyncState.Copying);
+            if (attachment.Mode != AttachMode.Recopy && primary.fullSecondary.Is(attachment.Link.PeerNode))
+            {
+                await PunchHolesAsync();
+            }
+
             Task[] workers = new Task[Workers];
             for (int i = 0; i < Workers; i++)
             {
@@ -123,6 +128,46 @@ public sealed partial class PrimaryReplica
 
                 attachment.InDoubt?.Clear(range);
                 return true;
+            }
+            finally
+            {
+                primary.gate.Exit();
+            }
+        }
+
+        /// <summary>Frees space on the secondary before any data is copied. Clears no bits, so the copy sends these holes again.</summary>
+        private async Task PunchHolesAsync()
+        {
+            long from = 0;
+            while (failure is null && !attachment.Stopped.IsCancellationRequested
+                && toCopy.TryFindSet(from, out BlockRange chunk, options.ResyncChunkBytes))
+            {
+                await PunchHolesAsync(chunk);
+                from = chunk.End;
+            }
+
+            Volatile.Write(ref zeroBytes, 0);
+        }
+
+        private async ValueTask PunchHolesAsync(BlockRange chunk)
+        {
+            await primary.gate.EnterAsync();
+            try
+            {
+                using RangeLock.Held held = await primary.inFlight.AcquireAsync(chunk);
+                List<BlockExtent> pieces = [];
+                if (await local.GetExtentsAsync(chunk, pieces) != BlockStatus.Ok)
+                {
+                    return;
+                }
+
+                foreach (BlockExtent hole in pieces.Where(piece => (piece.Kind & ExtentKind.Zero) != 0))
+                {
+                    if (attachment.Stopped.IsCancellationRequested || !await SendZeroesAsync(hole.Range))
+                    {
+                        return;
+                    }
+                }
             }
             finally
             {

@@ -38,6 +38,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly PrimaryState serve;
     private readonly Quorum quorum;
     private readonly ResyncLimit resyncLimit;
+    private readonly FullSecondary fullSecondary;
     private readonly GuestConnection defaultConnection;
 
     private PrimaryReplica(
@@ -58,6 +59,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
         resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
+        fullSecondary = new FullSecondary(time);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(
@@ -177,6 +179,9 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// Skips the checks above. A secondary that rejected the attach has nothing that this primary lacks, or is unrelated.
     /// </summary>
     internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, token);
+
+    /// <summary>True for a while after a resync of that node has failed with ENOSPC. The owner should not attach it meanwhile.</summary>
+    public bool WaitsForSpaceOn(string node) => fullSecondary.IsPaused(node);
 
     public LatchedError? FirstError => errors.First;
 

@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication.Tests.Kit;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
@@ -53,5 +54,26 @@ public sealed class InterruptedSecondaryTests
         await pair.SyncAsync(pair.A, pair.B);
 
         pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task The_pause_after_a_resync_into_a_full_pool_doubles_up_to_30_seconds()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        await pair.A.Primary.DetachSecondaryAsync(new(1));
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        pair.B.Disk.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+
+        foreach (int seconds in new[] { 1, 2, 4, 8, 16, 30, 30 })
+        {
+            await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
+            (await pair.A.Primary.ResyncCompletion).ShouldBeFalse();
+            await pair.DegradedAsync(pair.A);
+            time.Advance(TimeSpan.FromSeconds(seconds) - TimeSpan.FromMilliseconds(1));
+            (pair.A.Primary.WaitsForSpaceOn("b"), pair.A.Primary.WaitsForSpaceOn("c")).ShouldBe((true, false));
+            time.Advance(TimeSpan.FromMilliseconds(1));
+            pair.A.Primary.WaitsForSpaceOn("b").ShouldBeFalse();
+        }
     }
 }

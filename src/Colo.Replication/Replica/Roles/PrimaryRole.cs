@@ -312,6 +312,12 @@ public sealed class PrimaryRole
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, "a secondary is attached already. Detach it first");
             }
 
+            if (requested != ResyncMode.Full && replica.WaitsForSpaceOn(peer.Node))
+            {
+                throw new VolumeFaultException(
+                    VolumeFaultKind.Precondition, $"the pool of {peer.Node} is full. Free some space there. The resync is retried");
+            }
+
             await AttachAsync(await environment.ConnectAsync(peer, uid, term.Value, token), requested, isRejoin, token);
         }
         finally

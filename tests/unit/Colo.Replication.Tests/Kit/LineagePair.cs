@@ -28,6 +28,9 @@ public sealed class LineagePair : IAsyncDisposable
 
     public TimeSpan PeerTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>The clock of the primaries.</summary>
+    public TimeProvider Time { get; set; } = TimeProvider.System;
+
     public sealed class Node(string name)
     {
         public string Name => name;
@@ -76,7 +79,7 @@ public sealed class LineagePair : IAsyncDisposable
             node.Device,
             Arbiter,
             node.Terms,
-            TimeProvider.System,
+            Time,
             lineage: node.Lineage);
         owned.Add(node.Primary);
         await (serves ? node.Primary.Confirmed : Task.CompletedTask);
