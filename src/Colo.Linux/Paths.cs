@@ -1,3 +1,6 @@
+using System.Runtime.InteropServices;
+using Colo.Linux.Native;
+
 namespace Colo.Linux;
 
 public static class Paths
@@ -23,4 +26,22 @@ public static class Paths
             throw new IOException(e.Message, e);
         }
     }
+
+    /// <summary>The space that a file takes, without its holes. 0 if it does not exist or belongs to another user.</summary>
+    /// <exception cref="IOException">The answer is unknown.</exception>
+    public static long AllocatedBytes(string path)
+    {
+        int fd = Libc.Open(path, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
+        if (fd < 0)
+        {
+            int error = Marshal.GetLastPInvokeError();
+            return error is Errno.ENOENT or Errno.EACCES ? 0 : throw Failed(path, error);
+        }
+
+        using FileDescriptor descriptor = new(fd);
+        int errno = descriptor.Stat(out StatxBuffer stat);
+        return errno == 0 ? (long)stat.Blocks512 * 512 : throw Failed(path, errno);
+    }
+
+    private static IOException Failed(string path, int errno) => new($"{path}: {Marshal.GetPInvokeErrorMessage(errno)}");
 }

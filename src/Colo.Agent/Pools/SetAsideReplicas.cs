@@ -1,13 +1,16 @@
 using System.Globalization;
 using Colo.Agent.Options;
+using Colo.Agent.Volumes;
 using Colo.Linux;
 
 namespace Colo.Agent.Pools;
 
 /// <summary>
-/// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. A full pool ends that early.
+/// Keeps damaged or replaced replicas for <see cref="Retention"/>, so that a user can recover data. They are deleted earlier
+/// only if the pool is nearly full and its replicas may need the space.
 /// </summary>
-public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, ILogger<SetAsideReplicas> log) : BackgroundService
+public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry replicas, TimeProvider time, ILogger<SetAsideReplicas> log)
+    : BackgroundService
 {
     /// <summary>Long enough to be noticed after a holiday.</summary>
     public static readonly TimeSpan Retention = TimeSpan.FromDays(7);
@@ -15,8 +18,8 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
     /// <summary>A greater age means that the clock was wrong when the replica was set aside. Its retention then restarts.</summary>
     private static readonly TimeSpan Implausible = 10 * Retention;
 
-    /// <summary>The oldest replica is deleted if less than this share of the pool is free.</summary>
-    public const double MinFreeRatio = 0.1;
+    /// <summary>While this share of the pool is free, no replica needs more space soon.</summary>
+    private const double MinFreeRatio = 0.1;
 
     /// <summary>Not a valid UID, so it is never mistaken for a replica.</summary>
     private const string Folder = ".set-aside";
@@ -32,7 +35,7 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         return kept;
     }
 
-    public static IEnumerable<string> Clean(string pool, DateTimeOffset now, Func<double> freeRatio)
+    public static IEnumerable<string> Clean(string pool, DateTimeOffset now, Func<bool> needsSpace)
     {
         string folder = Path.Combine(pool, Folder);
         string[] all = Directory.Exists(folder) ? Directory.GetDirectories(folder) : [];
@@ -46,7 +49,7 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
             }
 
             TimeSpan age = now.UtcDateTime - at;
-            if (freeRatio() < MinFreeRatio || (age >= Retention && age < Implausible))
+            if ((age >= Retention && age < Implausible) || needsSpace())
             {
                 Directories.Delete(kept);
                 yield return kept;
@@ -58,6 +61,12 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         }
     }
 
+    /// <summary>True if the pool is nearly full, and its replicas may still grow by more than is free.</summary>
+    /// <param name="provisionedBytes">See <see cref="IReplicaRegistry.ProvisionedBytes"/>.</param>
+    public static bool NeedsSpace(string pool, long provisionedBytes, long freeBytes, long totalBytes) =>
+        freeBytes < totalBytes * MinFreeRatio
+        && freeBytes < provisionedBytes - Directory.GetDirectories(pool).Select(ReplicaFiles.DiskIn).Sum(Paths.AllocatedBytes);
+
     private static string NameOf(string uid, DateTimeOffset at) =>
         $"{at.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{uid}";
 
@@ -66,11 +75,11 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         using PeriodicTimer timer = new(Interval, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
-            foreach (string pool in options.Pools.Values)
+            foreach ((string name, string pool) in options.Pools)
             {
                 try
                 {
-                    foreach (string deleted in Clean(pool, time.GetUtcNow(), () => FreeRatio(pool)))
+                    foreach (string deleted in Clean(pool, time.GetUtcNow(), () => NeedsSpace(name, pool)))
                     {
                         log.SetAsideDeleted(deleted);
                     }
@@ -83,9 +92,9 @@ public sealed class SetAsideReplicas(AgentOptions options, TimeProvider time, IL
         }
     }
 
-    private static double FreeRatio(string pool)
+    private bool NeedsSpace(string name, string pool)
     {
         DriveInfo drive = new(pool);
-        return (double)drive.AvailableFreeSpace / drive.TotalSize;
+        return NeedsSpace(pool, replicas.ProvisionedBytes(name), drive.AvailableFreeSpace, drive.TotalSize);
     }
 }

@@ -127,8 +127,8 @@ public sealed class SetAsideTests
         string first = Keep("first", now - TimeSpan.FromHours(2));
         string second = Keep("second", now - TimeSpan.FromHours(1));
 
-        SetAsideReplicas.Clean(pool.Path, now, () => 1).ShouldBe([old]);
-        SetAsideReplicas.Clean(pool.Path, now, () => Directory.Exists(first) ? 0 : 1).ShouldBe([first]);
+        SetAsideReplicas.Clean(pool.Path, now, () => false).ShouldBe([old]);
+        SetAsideReplicas.Clean(pool.Path, now, () => Directory.Exists(first)).ShouldBe([first]);
         Directory.Exists(second).ShouldBeTrue();
 
         string Keep(string uid, DateTimeOffset at)
@@ -138,6 +138,23 @@ public sealed class SetAsideTests
         }
     }
 
+    [Theory]
+    [InlineData(8, 1000, false)]
+    [InlineData(4, 1000, true)]
+    [InlineData(4, 20, false)]
+    public void A_pool_needs_space_only_if_it_is_nearly_full_and_its_replicas_may_outgrow_it(long freeMiB, long totalMiB, bool expected)
+    {
+        using TempDirectory pool = new(onTmpfs: true);
+        Directory.CreateDirectory(pool.File("without-disk"));
+        using (FileStream disk = File.Create(Path.Combine(Directory.CreateDirectory(pool.File("uid")).FullName, "disk.raw")))
+        {
+            disk.Write(new byte[4 << 20]);
+            disk.SetLength(10 << 20);
+        }
+
+        SetAsideReplicas.NeedsSpace(pool.Path, provisionedBytes: 10 << 20, freeMiB << 20, totalMiB << 20).ShouldBe(expected);
+    }
+
     [Fact]
     public void A_replica_set_aside_while_the_clock_was_wrong_is_kept_for_the_whole_retention()
     {
@@ -145,9 +162,9 @@ public sealed class SetAsideTests
         Directory.CreateDirectory(pool.File("uid"));
         SetAsideReplicas.Keep(pool.File("uid"), "uid", DateTimeOffset.UnixEpoch);
         DateTimeOffset now = DateTimeOffset.UtcNow;
-        SetAsideReplicas.Clean(pool.Path, now, () => 1).ShouldBeEmpty();
-        SetAsideReplicas.Clean(pool.Path, now + SetAsideReplicas.Retention - TimeSpan.FromMinutes(1), () => 1).ShouldBeEmpty();
-        SetAsideReplicas.Clean(pool.Path, now + SetAsideReplicas.Retention, () => 1).Count().ShouldBe(1);
+        SetAsideReplicas.Clean(pool.Path, now, () => false).ShouldBeEmpty();
+        SetAsideReplicas.Clean(pool.Path, now + SetAsideReplicas.Retention - TimeSpan.FromMinutes(1), () => false).ShouldBeEmpty();
+        SetAsideReplicas.Clean(pool.Path, now + SetAsideReplicas.Retention, () => false).Count().ShouldBe(1);
     }
 
     /// <summary>In both slots of the file.</summary>

@@ -31,7 +31,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string Directory { get; }
 
-    public string Disk => Path.Combine(Directory, DiskFileName);
+    public string Disk => DiskIn(Directory);
 
     /// <summary>The latest time at which the agent may have written in the former boot, by that boot's clock. Null if unknown.</summary>
     public DateTimeOffset? FormerBootEnded =>
@@ -42,6 +42,8 @@ public sealed class ReplicaFiles : IReplicaFiles
     /// <summary>The guard in tmpfs detects a restore of the whole directory. The one in the pool survives a reboot.</summary>
     private IReadOnlyList<string> GuardPaths =>
         [Path.Combine(Buffer(BufferMedium.Memory), GuardFileName), Path.Combine(Directory, GuardFileName)];
+
+    public static string DiskIn(string directory) => Path.Combine(directory, DiskFileName);
 
     /// <summary>Also true after an I/O error. The replica then reports it, and the rest of the pool is not affected.</summary>
     public static bool IsReplica(string directory)
