@@ -12,12 +12,16 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
     /// <summary>The largest single copy. A 1 MiB request needs one read and one write.</summary>
     private const int MaxRunBytes = 1 << 20;
 
+    /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
+    private const int SmallBytes = 64 << 10;
+
     private readonly BufferShare memory = new(BufferPool.Shared);
 
+    /// <param name="isZeroing">Such a request can cover gigabytes of holes, which are not read.</param>
     /// <returns>Ok if the hidden disk has all grains of the range. Overflow if the buffer is at its limit. NoSpace if its medium is full.
     /// Any other status is latched as <see cref="ReplicationError.Backup"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range)
+    public async ValueTask<BlockStatus> CopyAsync(CheckpointBuffers buffers, BlockRange range, bool isZeroing)
     {
         DirtyBitmap copied = buffers.Copied;
         BlockRange grains = range.ExpandTo(copied.GrainBytes, copied.LengthBytes);
@@ -31,7 +35,9 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
             long from = grains.Offset;
             while (from < grains.End && NextRun(copied, from, grains.End, out BlockRange run))
             {
-                long end = await CopyRunAsync(buffers, run);
+                long end = isZeroing && run.Length > SmallBytes && await IsHoleAsync(run)
+                    ? EndOf(run, await buffers.Hidden.WriteZeroesAsync(run, RequestFlags.MayUnmap))
+                    : await CopyRunAsync(buffers, run);
                 if (end < 0)
                 {
                     return (BlockStatus)(-end);
@@ -73,6 +79,13 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
         return from < end;
     }
 
+    private async ValueTask<bool> IsHoleAsync(BlockRange run)
+    {
+        List<BlockExtent> extents = [];
+        return await disk.GetExtentsAsync(run, extents, maxExtents: 1) == BlockStatus.Ok
+            && extents is [var first] && first.Range == run && (first.Kind & ExtentKind.Zero) != 0;
+    }
+
     /// <returns>The end offset of the copy, or a negated <see cref="BlockStatus"/>.</returns>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<long> CopyRunAsync(CheckpointBuffers buffers, BlockRange run)
@@ -99,10 +112,13 @@ internal sealed class CopyBeforeWrite(IBlockDevice disk, BufferPolicy policy, Er
             buffers.EndReservation(run.Length);
         }
 
-        return status == BlockStatus.Ok ? run.End
-            : status == BlockStatus.NoSpace ? -(long)status
-            : Failed(status, $"saving the old content of {run} in the hidden disk: {status}");
+        return EndOf(run, status);
     }
+
+    private long EndOf(BlockRange run, BlockStatus saved) =>
+        saved == BlockStatus.Ok ? run.End
+        : saved == BlockStatus.NoSpace ? -(long)saved
+        : Failed(saved, $"saving the old content of {run} in the hidden disk: {saved}");
 
     private long Failed(BlockStatus status, string message)
     {

@@ -85,7 +85,7 @@ public sealed partial class SecondaryReplica
             await gate.EnterAsync();
         }
 
-        BlockStatus prepared = await PrepareWriteAsync(target, range);
+        BlockStatus prepared = await PrepareWriteAsync(target, range, zeroes);
         if (prepared != BlockStatus.Ok)
         {
             gate.Exit();
@@ -98,7 +98,7 @@ public sealed partial class SecondaryReplica
 
     /// <summary>Saves the old content. The write stays inside the gate meanwhile, so that no checkpoint can overtake it.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<BlockStatus> PrepareWriteAsync(ReplicationTarget target, BlockRange range)
+    private async ValueTask<BlockStatus> PrepareWriteAsync(ReplicationTarget target, BlockRange range, bool zeroes)
     {
         if (!Accepts(target))
         {
@@ -111,7 +111,7 @@ public sealed partial class SecondaryReplica
                 ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store the metadata before a write at {range}");
         }
 
-        BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range) : BlockStatus.Ok;
+        BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range, zeroes) : BlockStatus.Ok;
         if (copied == BlockStatus.Ok)
         {
             return !rotation.IsRecordInDoubt || await TryConfirmRecordAsync()

@@ -19,6 +19,9 @@ public class MemoryDisk(long lengthBytes) : IBlockDevice
 
     public int Flushes { get; private set; }
 
+    /// <summary>A range that holds only zeroes is reported as a hole.</summary>
+    public bool ReportsHoles { get; set; }
+
     /// <summary>When set, decides the status of each request before it takes effect (op, offset).</summary>
     public Func<string, long, BlockStatus>? Fault { get; set; }
 
@@ -56,7 +59,11 @@ public class MemoryDisk(long lengthBytes) : IBlockDevice
     public ValueTask<BlockStatus> FlushAsync() => RunAsync("flush", 0, 0, BlockStatus.InvalidArgument, () => Flushes++);
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
-        RunAsync("status", range.Offset, range.Length, BlockStatus.InvalidArgument, () => extents.Add(new(range, ExtentKind.Data)));
+        RunAsync("status", range.Offset, range.Length, BlockStatus.InvalidArgument, () =>
+        {
+            bool isHole = ReportsHoles && !content.AsSpan((int)range.Offset, (int)range.Length).ContainsAnyExcept((byte)0);
+            extents.Add(new(range, isHole ? ExtentKind.Hole | ExtentKind.Zero : ExtentKind.Data));
+        });
 
     public ValueTask DisposeAsync()
     {

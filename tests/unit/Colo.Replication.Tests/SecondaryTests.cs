@@ -22,6 +22,24 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task Zeroing_reads_no_holes_and_keeps_the_checkpoint()
+    {
+        const int MiB = 1 << 20;
+        await using Pair pair = await RunningAsync(lengthBytes: 4 * MiB);
+        pair.SecondaryDisk.ReportsHoles = true;
+        await pair.Primary.WriteAsync(MiB + 4096, 4096, 0x22);
+        await pair.Primary.CheckpointAsync(One);
+        int reads = pair.SecondaryDisk.Reads;
+
+        (await pair.Primary.WriteZeroesAsync(new(0, 4 * MiB))).ShouldBe(BlockStatus.Ok);
+        pair.SecondaryDisk.Reads.ShouldBe(reads + 1);
+
+        await pair.Primary.WriteAsync(0, 4096, 0x33);
+        await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0);
+        await pair.Secondary.SecondaryVmDisk.ShouldHoldAsync(MiB + 4096, 4096, 0x22);
+    }
+
+    [Fact]
     public async Task Copies_that_wait_for_a_hung_disk_hold_a_bounded_number_of_buffers()
     {
         const int Writes = 100;
