@@ -90,7 +90,7 @@ internal sealed class Run
             if (world.Engine.Elapsed > limit)
             {
                 world.Violated(new(
-                    "liveness",
+                    "14 recovery",
                     $"{Recovery.TotalSeconds} s after the last fault the volume is {world.Operator!.Situation}: "
                     + $"{world.Arbiter.Record}"));
                 return;
@@ -99,7 +99,7 @@ internal sealed class Run
 
         if (world.HasFronts && !await world.Users.FinishAsync(watcher, Recovery))
         {
-            world.Violated(new("liveness", $"the volume is Protected, but its user cannot write: {world.Arbiter.Record}"));
+            world.Violated(new("14 recovery", $"the volume is Protected, but its user cannot write: {world.Arbiter.Record}"));
             return;
         }
 
@@ -127,7 +127,7 @@ internal sealed class Run
             if (world.Engine.Elapsed > limit)
             {
                 world.Violated(
-                    new("liveness", $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs forever"));
+                    new("14 recovery", $"the guest on {serving.Node} cannot read its disk or waits for an answer, or a verify runs forever"));
                 return;
             }
         }

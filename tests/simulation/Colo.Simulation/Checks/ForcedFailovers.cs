@@ -117,6 +117,15 @@ internal sealed class ForcedFailovers(SimWorld world)
         }
     }
 
+    /// <summary>An equal copy is attached. It receives writes, even while a rebuilt record calls it Stale.</summary>
+    public void Rejoins(string node)
+    {
+        if (left.TryGetValue(node, out StaleCopy? copy))
+        {
+            left[node] = copy with { MayHaveMore = true };
+        }
+    }
+
     /// <summary>A primary is about to write to a secondary that differs.</summary>
     public void ResyncBegins(Machine primary, Machine secondary, LineageReport? report)
     {
@@ -240,7 +249,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <param name="Content">The content when the copy became stale.</param>
     /// <param name="Since">When the copy became stale.</param>
     /// <param name="MayHaveMore">A primary continued to write to it.</param>
-    /// <param name="WroteOn">It was the primary, and served until it saw the new record.</param>
+    /// <param name="WasPrimary">It was the primary, and served until it saw the new record.</param>
     private sealed record StaleCopy(Registers Content, long Since, bool MayHaveMore, bool WasPrimary = false);
 
     private static bool IsComplete(VolumeRecord record, string node) =>

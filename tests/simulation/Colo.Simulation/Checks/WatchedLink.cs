@@ -53,7 +53,11 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
             parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
             parts.World.Ancestry.Begins(
                 parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
-            if (!announcement.IsEqual)
+            if (announcement.IsEqual)
+            {
+                parts.World.Forced.Rejoins(PeerNode);
+            }
+            else
             {
                 parts.World.Forced.ResyncBegins(parts.Machine, parts.World.Machine(PeerNode), report);
             }
