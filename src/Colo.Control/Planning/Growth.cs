@@ -42,8 +42,9 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
                 : Blocked(UnappliedSpec.CannotShrink, $"a disk cannot shrink: set spec.size to {actual} or more");
         }
 
-        // A secondary in sync that the control plane cannot call would become Stale.
-        if (!mayAct || primary.Suspended || primary.CannotRepair || (record.SecondaryState == SecondaryState.InSync && copies.Length < 2))
+        // A secondary in sync that the control plane cannot call would become Stale. So could one that is still repairing the primary.
+        if (!mayAct || primary.Suspended || primary.CannotRepair
+            || (record.SecondaryState == SecondaryState.InSync && (copies.Length < 2 || primary.ResyncRatio < 1)))
         {
             return Waits(wanted);
         }

@@ -96,6 +96,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
 
+    /// <summary>This copy had the other's generation and has changed since. So the other is an outdated copy of it.</summary>
+    public bool IsNewerThan(ObservedReplica other) =>
+        Content.Length > 0 && Content != other.Content && FormerContents.Contains(other.Content);
+
     /// <summary>The replica was prepared for a volume with checkpoints. Null if unknown.</summary>
     public bool? KeepsCheckpoint { get; init; }
 

@@ -12,6 +12,9 @@ internal static class RecordRecovery
     /// <summary>A former leader that wakes up exits within this time. It may not know of a failover to the secondary.</summary>
     private static readonly TimeSpan FormerLeaderTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>An unreachable node may have begun some terms that no other node has seen. A forced rebuild skips this many.</summary>
+    private const long UnseenTerms = 100;
+
     /// <summary>True if the stored record is older than the known one, or was edited. Only removing InSync is a harmless edit.</summary>
     public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
         known?.Revision > stored.Revision
@@ -60,6 +63,7 @@ internal static class RecordRecovery
             }
 
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
+            term += silent.Length > 0 ? UnseenTerms : 0;
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
                 input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason,
@@ -105,8 +109,14 @@ internal static class RecordRecovery
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
         SecondaryState state =
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
-        return Write(input, Rebuilt(input, primary, term, other, state), reason);
+        return Write(input, Rebuilt(input, primary, term, other, state) with { Content = ContentFor(input, primary, secondary) }, reason);
     }
+
+    /// <summary>A primary that was restored from a backup does not know the generation of the newer copy, so it refuses to serve.</summary>
+    private static string ContentFor(VolumeInput input, ObservedReplica primary, ObservedReplica? inSync) =>
+        (primary.Serves ? null : Replicas(input).FirstOrDefault(r => r.IsNewerThan(primary) && ReportTrust.MayBeNamed(input, r.Node)))
+            ?.Content
+        ?? (inSync?.Content == primary.Content ? primary.Content : "");
 
     /// <summary>Roles never change within a term. So the record is wrong if both of its nodes report the opposite.</summary>
     private static bool HasSwappedRoles(VolumeInput input, VolumeRecord record) =>
@@ -121,9 +131,10 @@ internal static class RecordRecovery
             (input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node))
             && !(isFilled && replica.Fill == FillState.Pending);
 
-        return primaries is [var only] && IsWanted(only)
-            ? only
-            : Newest(replicas.Where(r => r.State != ReplicaState.Faulted && IsWanted(r)));
+        ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && IsWanted(r))];
+        usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsNewerThan(r)))];
+        ObservedReplica? primary = primaries is [var only] && IsWanted(only) ? only : null;
+        return usable.Contains(primary) ? primary : Newest(usable) ?? primary;
     }
 
     private static VolumePlan AskUser(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary)

@@ -16,7 +16,12 @@ internal static class Takeover
     {
         long term = record.Term + 1;
         VolumeAction Swap(RecoveryPoint served) => new VolumeAction.ReplaceRecord(
-            record, record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced, served), reason);
+            record,
+            record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced, served) with
+            {
+                Content = isForced ? ForcedContent(record, candidate) : record.Content,
+            },
+            reason);
         if (candidate.Role != Role.Secondary)
         {
             // The candidate is a former primary, or was released for a switchover. Its disk holds every write that it acknowledged.
@@ -56,6 +61,13 @@ internal static class Takeover
     /// <summary>During a resync, only the previous content is complete. It is the replica's last checkpoint.</summary>
     public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>
         candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
+
+    /// <summary>
+    /// A generation that the candidate knows. If the candidate dies before it serves, the former primary takes over again only if it
+    /// knows that generation too. It does not if it was restored from an older backup.
+    /// </summary>
+    private static string ForcedContent(VolumeRecord record, ObservedReplica candidate) =>
+        candidate.FormerContents.Contains(record.Content) ? record.Content : candidate.Content;
 
     /// <summary>
     /// The former primary holds every acknowledged write, and perhaps some unacknowledged ones. So it stays InSync, even after a forced

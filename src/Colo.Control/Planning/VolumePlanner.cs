@@ -305,6 +305,13 @@ public static class VolumePlanner
             return new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true);
         }
 
+        // A primary that has grown attaches only a secondary of its own size.
+        if (secondary is { SizeBytes: > 0, MaxSizeBytes: not null } && secondary.SizeBytes < record.MinSizeBytes
+            && secondary.IsSecondaryOf(record.Term))
+        {
+            return new VolumeAction.Grow(record.Secondary, record.Term, Role.Secondary);
+        }
+
         return secondary.State == ReplicaState.Prepared && diagnosis.Primary is { Answers: true, Suspended: true }
             ? new VolumeAction.StartSecondary(record.Secondary, record.Term)
             : null;

@@ -22,6 +22,18 @@ public sealed class ChangesOfCopiesTests
         Plan([A, B], stale, alone, Given.Silent("node-b", 600)).Message.ShouldContain("no other node fits");
     }
 
+    [Theory]
+    [InlineData(119, VolumeState.SecondaryLost)]
+    [InlineData(120, VolumeState.Replacing)]
+    public void The_spec_can_shorten_the_wait_for_a_node(int silentSeconds, VolumeState expected)
+    {
+        ReplicatedVolumeSpec spec = Given.Spec() with { Failover = new() { ReplaceAfter = Duration.FromSeconds(120) } };
+        VolumeInput input = Given.Input(
+            Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", silentSeconds), spec);
+
+        VolumePlanner.Plan(input with { Candidates = [A, B, C] }).State.ShouldBe(expected);
+    }
+
     [Fact]
     public void A_copy_whose_node_is_gone_gets_another_node()
     {

@@ -268,6 +268,18 @@ public sealed class FailoverTests
             .ShouldNotContain("reached");
     }
 
+    [Theory]
+    [InlineData("common", "common")]
+    [InlineData("unknown", "own")]
+    public void A_forced_failover_records_a_generation_that_the_chosen_copy_knows(string recorded, string expected)
+    {
+        VolumeIntent forced = new() { Failover = new FailoverRequest(7, null, Given.Uid, true) };
+        ObservedReplica chosen = Survivor with { Connected = false, Content = "own", FormerContents = ["common"] };
+
+        Given.Plan(Given.Record(SecondaryState.Stale) with { Content = recorded }, Given.Silent("node-a", 60), chosen, intent: forced)
+            .Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Content.ShouldBe(expected);
+    }
+
     [Fact]
     public void A_forced_failover_promotes_the_complete_copy_that_was_being_replaced()
     {
@@ -276,7 +288,7 @@ public sealed class FailoverTests
         plan.Actions[0].ShouldBe(new VolumeAction.StartSecondary("node-b", 7, WithoutResync: true));
         plan.Actions[1].ShouldBe(new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true));
         plan.Actions[2].ShouldBeOfType<VolumeAction.ReplaceRecord>().Next
-            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RollbackTerm = 8 });
+            .ShouldBe(new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync) { RollbackTerm = 8, Content = Replaced.Content });
         plan.Actions[3].ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite));
         plan.Failover!.LosesWrites.ShouldBeTrue();
     }

@@ -45,6 +45,20 @@ public sealed class GrowthPlanTests
     }
 
     [Fact]
+    public void A_growth_waits_while_the_primary_recovers_writes_from_its_secondary() =>
+        Given.Plan(Given.Record(), Primary with { ResyncRatio = 0.5 }, Secondary).Actions
+            .OfType<VolumeAction.ReplaceRecord>().ShouldBeEmpty();
+
+    [Fact]
+    public void The_secondary_grows_for_a_faulted_primary_that_waits_for_it()
+    {
+        ObservedReplica waiting = Primary with { SizeBytes = Wanted, State = ReplicaState.Faulted, Suspended = true };
+
+        Given.Plan(Recorded, waiting, Secondary, Given.Spec(FailoverMode.Manual)).Actions
+            .ShouldBe([new VolumeAction.Grow("node-b", 7, Role.Secondary)]);
+    }
+
+    [Fact]
     public void A_failover_a_switchover_and_a_commit_go_before_a_growth()
     {
         Given.Plan(Recorded, Given.Silent("node-a", 60), Secondary).State.ShouldBe(VolumeState.TakingOver);

@@ -134,18 +134,32 @@ public sealed class RecordRecoveryTests
         VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Secondary, intent: forced) with { HighestRevision = 12 };
 
         VolumePlanner.Plan(input).Actions.ShouldBe([
-            new VolumeAction.CheckCandidate("node-b", 8, RecoveryPoint.LatestWrite, AcceptDataLoss: true),
+            new VolumeAction.CheckCandidate("node-b", 108, RecoveryPoint.LatestWrite, AcceptDataLoss: true),
             new VolumeAction.CreateRecord(
-                new VolumeRecord(Given.Uid, 8, "node-b", "node-a", SecondaryState.Stale)
+                new VolumeRecord(Given.Uid, 108, "node-b", "node-a", SecondaryState.Stale)
                 {
-                    RollbackTerm = 8,
+                    RollbackTerm = 108,
                     RecordId = "r1",
                     Initialized = true,
                     Revision = 13,
                 }),
-            new VolumeAction.Promote("node-b", 8, RecoveryPoint.LatestWrite),
+            new VolumeAction.Promote("node-b", 108, RecoveryPoint.LatestWrite),
         ]);
     }
+
+    [Fact]
+    public void A_primary_from_a_backup_neither_serves_under_a_rebuilt_record_nor_wins_a_forced_one()
+    {
+        ObservedReplica restored = Primary with { State = ReplicaState.WaitingArbiter, Connected = false, Content = "old" };
+        ObservedReplica newer = Secondary with { State = ReplicaState.Prepared, Content = "new", FormerContents = ["old"] };
+
+        Created(Given.Plan(null, restored, newer)).Content.ShouldBe("new");
+        ForcedPrimary(restored, newer).ShouldBe("node-b");
+    }
+
+    [Fact]
+    public void A_forced_rebuild_prefers_a_healthy_secondary_to_a_faulted_primary() =>
+        ForcedPrimary(Primary with { State = ReplicaState.Faulted }, Secondary).ShouldBe("node-b");
 
     [Fact]
     public void A_volume_whose_nodes_report_no_replica_is_not_taken_for_a_new_one()
@@ -215,6 +229,10 @@ public sealed class RecordRecoveryTests
                 Revision = 21,
             });
     }
+
+    private static string ForcedPrimary(ObservedReplica a, ObservedReplica b) =>
+        Given.Plan(null, a, b, intent: new() { Failover = new FailoverRequest(7, null, Given.Uid, AcceptDataLoss: true) })
+            .Actions.OfType<VolumeAction.CreateRecord>().Single().Record.Primary;
 
     private static VolumeRecord Created(VolumePlan plan) =>
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.CreateRecord>().Record;
