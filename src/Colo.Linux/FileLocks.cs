@@ -41,7 +41,7 @@ internal static class FileLocks
         }
 
         int? holder = descriptor.LockHolder(exclusive) ?? FindHolder(descriptor);
-        throw new FileOpenException(FileOpenError.Locked, path, Describe(exclusive, holder), holder);
+        throw new FileOpenException(FileOpenError.Locked, path, Describe(exclusive, holder));
     }
 
     private static string Describe(bool exclusive, int? holder)

@@ -21,12 +21,9 @@ public enum FileOpenError
     NoSpace,
 }
 
-public sealed class FileOpenException(FileOpenError error, string path, string cause, int? holderPid = null)
-    : IOException($"{path}: {cause}")
+public sealed class FileOpenException(FileOpenError error, string path, string cause) : IOException($"{path}: {cause}")
 {
     public FileOpenError Error { get; } = error;
 
     public string Path { get; } = path;
-
-    internal int? HolderPid { get; } = holderPid;
 }

@@ -44,42 +44,7 @@ internal sealed class ClientHandshake
     public NbdExportInfo Go()
     {
         NegotiateFeatures();
-        return AskExport(NbdOption.Go) ?? AskByExportName();
-    }
-
-    public NbdExportInfo Info()
-    {
-        NegotiateFeatures();
-        NbdExportInfo info = AskExport(NbdOption.Info)
-            ?? throw new NbdClientException(
-                NbdOptionReply.ErrorUnsupported, $"{options.Endpoint}: the server does not support NBD_OPT_INFO");
-        SendAbort();
-        return info;
-    }
-
-    public IReadOnlyList<NbdExportListing> List()
-    {
-        List<NbdExportListing> exports = [];
-        NbdOptionReply end = exchange.Ask(NbdOption.List, [], (reply, data) =>
-        {
-            if (reply != NbdOptionReply.Server || data.Length < 4)
-            {
-                throw Unexpected(NbdOption.List, reply);
-            }
-
-            uint nameLength = BinaryPrimitives.ReadUInt32BigEndian(data);
-            if (nameLength > NbdLimits.MaxStringBytes || nameLength > data.Length - 4)
-            {
-                throw BadLength("a name in the list of exports", nameLength);
-            }
-
-            exports.Add(new NbdExportListing(
-                Encoding.UTF8.GetString(data.Slice(4, (int)nameLength)),
-                Encoding.UTF8.GetString(data[(4 + (int)nameLength)..])));
-        });
-        Require(end, NbdOption.List);
-        SendAbort();
-        return exports;
+        return AskByGo() ?? AskByExportName();
     }
 
     private void Greet()
@@ -198,8 +163,8 @@ internal sealed class ClientHandshake
         }
     }
 
-    /// <summary>Sends GO or INFO. Returns null if the server does not support the option.</summary>
-    private NbdExportInfo? AskExport(NbdOption option)
+    /// <summary>Returns null if the server does not support NBD_OPT_GO.</summary>
+    private NbdExportInfo? AskByGo()
     {
         if (!fixedNewstyle)
         {
@@ -213,11 +178,11 @@ internal sealed class ClientHandshake
         data.UInt16((ushort)NbdInfo.Description);
         data.UInt16((ushort)NbdInfo.BlockSize);
         bool hasExport = false;
-        NbdOptionReply end = exchange.Ask(option, data.Bytes, (reply, item) =>
+        NbdOptionReply end = exchange.Ask(NbdOption.Go, data.Bytes, (reply, item) =>
         {
             if (reply != NbdOptionReply.Info || item.Length < 2)
             {
-                throw Unexpected(option, reply);
+                throw Unexpected(NbdOption.Go, reply);
             }
 
             hasExport |= ParseInfo((NbdInfo)BinaryPrimitives.ReadUInt16BigEndian(item), item[2..]);
@@ -227,9 +192,9 @@ internal sealed class ClientHandshake
             return null;
         }
 
-        Require(end, option);
+        Require(end, NbdOption.Go);
         return hasExport ? negotiated : throw new NbdClientException(
-            NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: {option} was acknowledged without NBD_INFO_EXPORT");
+            NbdClientErrorKind.UnexpectedReply, $"{options.Endpoint}: Go was acknowledged without NBD_INFO_EXPORT");
     }
 
     /// <returns>True for the mandatory NBD_INFO_EXPORT.</returns>
@@ -312,19 +277,6 @@ internal sealed class ClientHandshake
         }
 
         return negotiated;
-    }
-
-    private void SendAbort()
-    {
-        try
-        {
-            exchange.Send(NbdOption.Abort, []);
-            transport.ShutdownSend();
-        }
-        catch (IOException)
-        {
-            // ABORT is optional, and the result has already arrived.
-        }
     }
 
     private void Require(NbdOptionReply end, NbdOption option)

@@ -30,5 +30,3 @@ public sealed record NbdExportInfo
 
     public bool Tls { get; init; }
 }
-
-public sealed record NbdExportListing(string Name, string Description);

@@ -43,7 +43,7 @@ public sealed class OpenAndLockTests
         FileOpenException e = Should.Throw<FileOpenException>(() => RawFile.Open(file.Path));
         e.Error.ShouldBe(FileOpenError.Locked);
         e.Message.ShouldContain(file.Path);
-        e.HolderPid.ShouldBe(Environment.ProcessId);
+        e.Message.ShouldContain($"(pid {Environment.ProcessId})");
         Should.Throw<FileOpenException>(() => RawFile.Open(file.Path, new RawFileOptions { ReadOnly = true }))
             .Error.ShouldBe(FileOpenError.Locked);
     }
@@ -65,7 +65,7 @@ public sealed class OpenAndLockTests
         }
 
         Array.ForEach(others, other => other.Dispose());
-        (await second).HolderPid.ShouldBe(Environment.ProcessId);
+        (await second).Message.ShouldContain($"(pid {Environment.ProcessId})");
     }
 
     [Fact]
@@ -98,7 +98,6 @@ public sealed class OpenAndLockTests
         {
             FileOpenException e = Should.Throw<FileOpenException>(() => RawFile.Open(directory.File("disk")));
             e.Error.ShouldBe(FileOpenError.Locked);
-            e.HolderPid.ShouldBe(holder.Pid);
             e.Message.ShouldContain($"process {holder.Pid}");
         }
 
@@ -137,7 +136,7 @@ public sealed class OpenAndLockTests
         await RawFile.Create(directory.File("disk"), 4096).DisposeAsync();
         await using RunningTool holder = await HoldAsync(directory.File("disk"), "ofd", "read");
         await using RawFile reader = RawFile.Open(directory.File("disk"), new RawFileOptions { ReadOnly = true });
-        Should.Throw<FileOpenException>(() => RawFile.Open(directory.File("disk"))).HolderPid.ShouldNotBeNull();
+        Should.Throw<FileOpenException>(() => RawFile.Open(directory.File("disk"))).Message.ShouldMatch(@"process (\(pid )?\d+");
     }
 
     [Fact]

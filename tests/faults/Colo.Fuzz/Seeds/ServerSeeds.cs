@@ -47,7 +47,7 @@ internal static class ServerSeeds
     /// <summary>Records our client in each protocol variant, and splits the recordings at the end of the handshake.</summary>
     private static async Task OurClientAsync(string folder, TempDirectory work)
     {
-        for (int way = 0; way < ClientRequests.ConnectingWays; way++)
+        for (int way = 0; way < ClientRequests.Ways; way++)
         {
             string path = work.File($"way-{way}");
             int said = 0;

@@ -7,10 +7,7 @@ namespace Colo.Fuzz.Targets;
 internal static class ClientRequests
 {
     /// <summary>Number of handshake variants. The first byte of an input selects one.</summary>
-    public const int Ways = 5;
-
-    /// <summary>Number of variants that reach transmission. The others are INFO and LIST.</summary>
-    public const int ConnectingWays = 3;
+    public const int Ways = 3;
 
     public static NbdClientOptions Options(NbdEndpoint endpoint, int way) => new()
     {
@@ -27,12 +24,6 @@ internal static class ClientRequests
     public static async Task<int> RunAsync(NbdEndpoint endpoint, int way, Action? connected = null)
     {
         NbdClientOptions options = Options(endpoint, way);
-        if (way >= ConnectingWays)
-        {
-            _ = way == ConnectingWays ? (object)await NbdClient.GetInfoAsync(options) : await NbdClient.ListAsync(options);
-            return 0;
-        }
-
         await using NbdClientDevice device = await NbdClient.ConnectAsync(options);
         connected?.Invoke();
         List<Task<BlockStatus>> answers = Ask(device);

@@ -214,19 +214,6 @@ public class NbdkitTests
     }
 
     [Fact]
-    public async Task Exports_are_listed_and_chosen_by_name()
-    {
-        await using RealServer server = await RealServer.NbdkitAsync(
-            "eval", "list_exports=echo NAMES; echo alpha; echo beta", "get_size=echo 1M", "open=echo $3",
-            "pread=dd if=/dev/zero bs=1 count=$3 2>/dev/null");
-        NbdClientOptions options = server.Options with { Endpoint = server.Endpoint with { ExportName = "beta" } };
-
-        (await NbdClient.ListAsync(server.Options)).Select(e => e.Name).ShouldBe(["alpha", "beta"]);
-        await using NbdClientDevice client = await NbdClient.ConnectAsync(options);
-        client.LengthBytes.ShouldBe(1 << 20);
-    }
-
-    [Fact]
     public async Task DISC_lets_a_server_exit_cleanly()
     {
         RealServer server = await RealServer.NbdkitAsync("--filter=exitlast", "memory", "8M");

@@ -110,18 +110,17 @@ public class QemuNbdTests
     }
 
     [Fact]
-    public async Task A_named_export_is_listed_described_and_opened()
+    public async Task A_named_export_is_described_and_opened()
     {
         using TempDirectory directory = new(onTmpfs: true);
         string file = await MakeRawAsync(directory);
         await using RealServer server = await RealServer.QemuNbdAsync("-x", "disk é/1", "-D", "a description", "-f", "raw", file);
         NbdClientOptions options = server.Options with { Endpoint = server.Endpoint with { ExportName = "disk é/1" } };
 
-        (await NbdClient.ListAsync(server.Options)).ShouldBe([new NbdExportListing("disk é/1", "a description")]);
-        NbdExportInfo info = await NbdClient.GetInfoAsync(options);
+        await using NbdClientDevice client = await NbdClient.ConnectAsync(options);
+        NbdExportInfo info = client.Export;
         (info.SizeBytes, info.Description, info.MinimumBlockBytes).ShouldBe(((ulong)Size, "a description", 1u));
         info.Flags.HasFlag(NbdTransmissionFlags.SendFastZero | NbdTransmissionFlags.SendDf).ShouldBeTrue();
-        await using NbdClientDevice client = await NbdClient.ConnectAsync(options);
         client.LengthBytes.ShouldBe(Size);
         NbdClientException e = await Should.ThrowAsync<NbdClientException>(() => server.ConnectAsync());
         e.Refusal.ShouldBe(NbdOptionReply.ErrorUnknown);

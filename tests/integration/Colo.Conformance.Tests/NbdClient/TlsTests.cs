@@ -47,7 +47,6 @@ public class TlsTests
         await work.RunAsync(client, rounds: 60);
 
         await work.VerifyAsync(client);
-        (await NbdClient.ListAsync(options)).ShouldHaveSingleItem().Name.ShouldBe("disk");
     }
 
     [Fact]
