@@ -25,8 +25,8 @@ internal sealed class CsiSocket(ControllerService controller, OperatorOptions op
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new() { ContentRootPath = AppContext.BaseDirectory });
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
-            // A stock sidecar exits if its connection is closed.
-            kestrel.Limits.KeepAliveTimeout = Timeout.InfiniteTimeSpan;
+            // A stock sidecar exits if its connection is closed. With an infinite timeout, Kestrel closes idle connections at once.
+            kestrel.Limits.KeepAliveTimeout = TimeSpan.FromDays(3650);
             kestrel.ListenUnixSocket(path, listen => listen.Protocols = HttpProtocols.Http2);
         });
         builder.Services.AddSingleton(logs).AddSingleton(controller).AddGrpc(grpc => grpc.MaxReceiveMessageSize = MaxRequestBytes);

@@ -274,6 +274,37 @@ public sealed class CsiSocketTests(StorageCluster cluster) : IAsyncLifetime
         await cluster.GoneAsync($"{VolumesPath}/{name}");
     }
 
+    [Fact]
+    public async Task An_ExpandVolume_that_a_crash_interrupts_can_be_repeated()
+    {
+        await CreateAsync();
+        Func<Task> crash = await cluster.RunOperatorUntilAsync(withSocket: true, $"PATCH {VolumesPath}/{name}");
+        await ConnectAsync();
+        Task interrupted = ExpandAsync(name, 2 * Size);
+        await crash();
+
+        await RunOperatorAsync();
+        await Should.ThrowAsync<RpcException>(interrupted);
+        (await ExpandAsync(name, 2 * Size)).CapacityBytes.ShouldBe(2 * Size);
+    }
+
+    /// <summary>Kestrel checks its timeouts once a second.</summary>
+    [Fact]
+    public async Task An_idle_connection_stays_open()
+    {
+        using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        await socket.ConnectAsync(new UnixDomainSocketEndPoint(cluster.Socket), Token);
+        byte[] prefaceAndSettings = [.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, 0, 0, 0, 4, 0, 0, 0, 0, 0];
+        await socket.SendAsync(prefaceAndSettings, Token);
+        using CancellationTokenSource idle = new(TimeSpan.FromSeconds(3));
+        await using NetworkStream stream = new(socket);
+
+        Task closed = stream.CopyToAsync(Stream.Null, idle.Token);
+
+        await Task.WhenAny(closed);
+        closed.IsCanceled.ShouldBeTrue("the operator closed the connection");
+    }
+
     public ValueTask DisposeAsync()
     {
         channels.ForEach(c => c.Dispose());

@@ -267,7 +267,28 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
                 - name: v1beta1
                   served: true
                   storage: true
-                  schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+                  # The fields and limits that CDI declares. The server drops any other field.
+                  schema:
+                    openAPIV3Schema:
+                      type: object
+                      required: [spec]
+                      properties:
+                        spec:
+                          type: object
+                          properties:
+                            cloneStrategy: {type: string}
+                            claimPropertySets:
+                              type: array
+                              maxItems: 8
+                              items:
+                                type: object
+                                required: [accessModes, volumeMode]
+                                properties:
+                                  volumeMode: {type: string, enum: [Block, Filesystem]}
+                                  accessModes:
+                                    type: array
+                                    maxItems: 4
+                                    items: {type: string, enum: [ReadWriteOnce, ReadOnlyMany, ReadWriteMany, ReadWriteOncePod]}
             """);
         await Eventually.TrueAsync(async () => (await cluster.Colo.Admin.RunAsync("get", "--raw", Profiles)).ExitCode == 0, "it is served");
         await cluster.CreateAsync(

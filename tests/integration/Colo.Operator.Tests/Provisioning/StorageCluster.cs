@@ -58,8 +58,11 @@ public sealed class StorageCluster : IAsyncLifetime
     /// <returns>A function that waits for the crash.</returns>
     public async Task<Func<Task>> RunOperatorUntilAsync(bool withSocket, string write)
     {
-        Task died = (await ReplaceOperatorAsync(withSocket, w => w.StartsWith(write, StringComparison.Ordinal))).Mortality.Died;
+        Task died = (await ReplaceOperatorAsync(withSocket, IsIt)).Mortality.Died;
         return () => Eventually.TrueAsync(() => died.IsCompleted, $"the operator sends {write}");
+
+        bool IsIt(string sent) =>
+            sent.StartsWith(write, StringComparison.Ordinal) && !sent.StartsWith(write + "/status", StringComparison.Ordinal);
     }
 
     public async Task StopOperatorAsync()
