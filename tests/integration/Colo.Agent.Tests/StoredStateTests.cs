@@ -33,6 +33,11 @@ public sealed class StoredStateTests : IDisposable
     }
 
     [Fact]
+    public void An_older_lineage_without_other_copies_is_read() => LineageJson.Read(
+        """{"version":1,"term":3,"history":[],"suspects":[],"atRisk":[],"life":"a","peerNode":"b","peerLife":"c","writes":5}"""u8)
+        .Copies.ShouldBeEmpty();
+
+    [Fact]
     public void An_older_state_without_a_record_ID_is_read()
     {
         string path = Path.Combine(Directory.CreateDirectory(directory.File("v")).FullName, ReplicaFiles.StateFileName);

@@ -85,7 +85,7 @@ internal static class LineageJson
             Base = new(lineage.Base),
             Target = new(lineage.Target),
             History = [.. lineage.History.Select(id => new GenerationId(id))],
-            Copies = FromStored(lineage.Copies),
+            Copies = FromStored(lineage.Copies ?? []),
             Recorded = new(lineage.Recorded),
             Attached = lineage.Attached,
 
@@ -110,7 +110,7 @@ internal static class LineageJson
     private static bool IsComplete(StoredLineage lineage) =>
         lineage is { Version: >= 1 and <= CurrentVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
         && lineage is { Life.Length: <= MaxNameLength, PeerNode.Length: <= MaxNameLength, PeerLife.Length: <= MaxNameLength }
-        && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies.Count: <= LineageRecord.MaxCopies };
+        && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies: null or { Count: <= LineageRecord.MaxCopies } };
 }
 
 internal sealed record StoredLineage
@@ -127,7 +127,8 @@ internal sealed record StoredLineage
 
     public IReadOnlyList<Guid> History { get; init; } = [];
 
-    public IReadOnlyList<StoredCopy> Copies { get; init; } = [];
+    /// <summary>Null if an older agent wrote the file. The reader does not apply initial values.</summary>
+    public IReadOnlyList<StoredCopy>? Copies { get; init; }
 
     public Guid Recorded { get; init; }
 
