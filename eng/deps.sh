@@ -4,6 +4,7 @@
 #   eng/deps.sh build      the SDK only
 #   eng/deps.sh demo       the NBD clients of `make run`
 #   eng/deps.sh [test]     everything that `make test` needs
+#   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh cluster    also the container runtime for `make e2e`
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -48,6 +49,12 @@ faketime            faketime
 xfsprogs            mkfs.xfs
 socat               socat
 LIST
+}
+
+memory_requirements() {
+  test_requirements
+  echo "linux-image-cloud-amd64 /boot/vmlinuz-6.1.*"
+  echo "linux-image-6.12-cloud-amd64 /boot/vmlinuz-6.12.*"
 }
 
 cluster_requirements() {
@@ -125,8 +132,8 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | test | cluster) ;;
-    *) echo "usage: eng/deps.sh [build|demo|test|cluster]" >&2; exit 2 ;;
+    demo | test | memory | cluster) ;;
+    *) echo "usage: eng/deps.sh [build|demo|test|memory|cluster]" >&2; exit 2 ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then

@@ -77,6 +77,9 @@ public sealed class AgentCluster : IAsyncLifetime
         return new(Node, name, kind);
     }
 
+    internal Task<string> RequestSizeAsync(Claim claim, long sizeBytes) => Cluster.Admin.OutputAsync(
+        "patch", "rvol", claim.Name, "-n", Namespace, "--type=merge", "-p", $$"""{"spec": {"size": {{sizeBytes}} } }""");
+
     /// <summary>Waits until the former agent has ended, as the kubelet does.</summary>
     internal async Task RestartAgentAsync(bool kill = true)
     {

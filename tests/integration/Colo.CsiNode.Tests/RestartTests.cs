@@ -76,6 +76,30 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         }
     }
 
+    /// <summary>The agent dies after the loop device has grown, or just before or after the filesystem grows.</summary>
+    [Theory, Trait("Run", "faults")]
+    [InlineData("losetup", """$real "$@" && { [ $1 != --set-capacity ] || KILL; }""")]
+    [InlineData("xfs_growfs", """[ $1 = -n ] || KILL; $real "$@" """)]
+    [InlineData("xfs_growfs", """$real "$@" && { [ $1 = -n ] || KILL; }""")]
+    public async Task An_expansion_can_be_repeated_after_the_agent_was_killed_in_it(string program, string script)
+    {
+        Claim claim = await cluster.CreateAsync("xfs");
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        await cluster.RequestSizeAsync(claim, 512 << 20);
+        Node.Replace(program, script.Replace("KILL", $"kill -KILL {cluster.Agent.Pid}", StringComparison.Ordinal));
+        Task expanding = claim.ExpandAsync(512 << 20);
+        await cluster.Agent.WaitForExitAsync();
+        Node.Restore(program);
+        await cluster.Agent.StartAsync();
+        await expanding;
+
+        await Node.RunAsync($"fallocate --length 350m {claim.Target()}/large");
+        (await claim.ReadAsync()).ShouldBe("kept");
+        await claim.StopPodAsync();
+        await CheckFilesystemAsync(claim);
+    }
+
     [Fact]
     public async Task A_device_survives_the_death_of_the_keeper_and_then_that_of_the_agent()
     {
@@ -136,7 +160,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
 
         async Task ExpandAsync()
         {
-            await RequestSizeAsync(claim, 512 << 20);
+            await cluster.RequestSizeAsync(claim, 512 << 20);
             await claim.ExpandAsync(512 << 20);
             await claim.ExpandAsync(512 << 20);
         }
@@ -166,7 +190,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         Claim claim = await cluster.CreateAsync("block");
         await claim.StartPodAsync();
         await claim.PublishAsync("reader", readOnly: true);
-        await RequestSizeAsync(claim, Size);
+        await cluster.RequestSizeAsync(claim, Size);
         await claim.ExpandAsync(Size);
 
         await cluster.RestartAgentAsync();
@@ -185,7 +209,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         await claim.StartPodAsync();
         await claim.WriteAsync("kept");
         await claim.StopPodAsync();
-        await RequestSizeAsync(claim, Size);
+        await cluster.RequestSizeAsync(claim, Size);
         await claim.StartPodAsync();
 
         if ((await Node.RunAsync("setpriv --dump --dump | grep '^Effective'")).Contains("sys_resource"))
@@ -279,14 +303,7 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
 
         await restarting;
         await claim.StopPodAsync();
-        await ConsumersAreAsync(claim, 0);
-        if (kind != "block")
-        {
-            Claim raw = claim with { Kind = "block" };
-            await raw.StartPodAsync();
-            await Node.RunAsync($"{(kind == "xfs" ? "xfs_repair -n" : "e2fsck -f -n")} {raw.Target()}");
-            await raw.StopPodAsync();
-        }
+        await CheckFilesystemAsync(claim);
 
         async Task RestartAsync()
         {
@@ -299,12 +316,21 @@ public sealed class RestartTests(AgentCluster cluster) : IClassFixture<AgentClus
         }
     }
 
+    private async Task CheckFilesystemAsync(Claim claim)
+    {
+        await ConsumersAreAsync(claim, 0);
+        if (claim.Kind != "block")
+        {
+            Claim raw = claim with { Kind = "block" };
+            await raw.StartPodAsync();
+            await Node.RunAsync($"{(claim.Kind == "xfs" ? "xfs_repair -n" : "e2fsck -f -n")} {raw.Target()}");
+            await raw.StopPodAsync();
+        }
+    }
+
     private Task<string> RunFioAsync(Claim claim) => Node.RunAsync(
         $"fio --name=restart --filename={claim.Data()} --size=8m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 "
         + "--verify_state_save=0 --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64");
-
-    private Task<string> RequestSizeAsync(Claim claim, long sizeBytes) => cluster.Cluster.Admin.OutputAsync(
-        "patch", "rvol", claim.Name, "-n", AgentCluster.Namespace, "--type=merge", "-p", $$"""{"spec": {"size": {{sizeBytes}} } }""");
 
     private Task ConsumersAreAsync(Claim claim, int count) => Eventually.TrueAsync(
         async () => ((await cluster.Cluster.VolumeAsync(claim.Name))["status"]?["consumers"] as JsonArray ?? []).Count == count,

@@ -9,14 +9,42 @@ namespace Colo.CsiNode.Tests;
 /// <summary>The agent runs in an emulated machine (small-node.sh). Run it with `make memory`, without other load.</summary>
 public sealed class SmallNodeTests
 {
+    /// <summary>Linux limits the dirty pages of a device strictly since 6.2.</summary>
     [Fact(Explicit = true)]
-    public async Task No_write_waits_longer_than_five_seconds_on_a_node_without_free_memory()
+    public Task No_write_waits_longer_than_five_seconds_on_a_node_without_free_memory() => OnSmallNodeAsync("6.12.", async cluster =>
+    {
+        Claim claim = await cluster.CreateAsync("ext4", mebibytes: 1024);
+        await claim.StageAsync();
+        await claim.PublishAsync("starved");
+
+        await LoggedAsync(cluster, "RESULT {.*}", "the load has ended");
+        JsonNode result = JsonNode.Parse(cluster.Agent.Log.Split("RESULT ")[1].Split('\n')[0])!;
+        ((int)result["memoryStalls"]!).ShouldBeGreaterThan(0, "the node was not starved");
+        ((int)result["error"]!).ShouldBe(0);
+        ((double)result["longestSeconds"]!).ShouldBeLessThan(5);
+    });
+
+    /// <summary>The machine has CAP_SYS_RESOURCE even if this one lacks it.</summary>
+    [Fact(Explicit = true)]
+    public Task Ext4_survives_kills_of_the_agent_and_grows_under_load_on_Linux_6_1() => OnSmallNodeAsync("6.1.", async cluster =>
+    {
+        Claim claim = await cluster.CreateAsync("ext4");
+        await claim.StartPodAsync();
+        await LoggedAsync(cluster, "RESTARTED", "the third agent serves");
+
+        await cluster.RequestSizeAsync(claim, 128 << 20);
+        await claim.ExpandAsync(128 << 20);
+
+        await LoggedAsync(cluster, "GROWN", "the new space is written");
+    });
+
+    private static async Task OnSmallNodeAsync(string kernel, Func<AgentCluster, Task> test)
     {
         // Emulation makes the agent many times slower.
         Eventually.Bound = TimeSpan.FromMinutes(5);
         using TempDirectory directory = new();
         string script = Path.Combine(Built.Repository, "tests", "integration", "Colo.CsiNode.Tests", "small-node.sh");
-        GuestInitramfs boot = await GuestInitramfs.BuildAsync(directory, script, drivers: "virtiofs");
+        GuestInitramfs boot = await GuestInitramfs.BuildAsync(directory, script, drivers: "virtiofs", kernel);
         await using AgentCluster cluster = new()
         {
             Launcher = ["sh", script, boot.KernelPath, boot.InitramfsPath, TestNode.KeeperProgram, $"{LoopbackPort.FindFree()}"],
@@ -24,26 +52,20 @@ public sealed class SmallNodeTests
         await cluster.InitializeAsync();
         try
         {
-            await UntilAsync(() => AgentUnderTest.AnswersAsync(cluster.Agent.Client, DateTime.UtcNow.AddSeconds(30)), "the agent answers");
-            Claim claim = await cluster.CreateAsync("ext4", mebibytes: 1024);
-            await claim.StageAsync();
-            await claim.PublishAsync("starved");
-
-            await UntilAsync(() => Task.FromResult(Result().Success), "the load has ended");
-            JsonNode result = JsonNode.Parse(Result().Groups["json"].Value)!;
-            ((int)result["memoryStalls"]!).ShouldBeGreaterThan(0, "the node was not starved");
-            ((int)result["error"]!).ShouldBe(0);
+            await UntilAsync(
+                cluster, () => AgentUnderTest.AnswersAsync(cluster.Agent.Client, DateTime.UtcNow.AddSeconds(30)), "the agent answers");
+            await test(cluster);
             cluster.Agent.Log.ShouldNotMatch(@"a write failed|I/O error|EXT4-fs error|Killed process \d+ \(colo");
-            ((double)result["longestSeconds"]!).ShouldBeLessThan(5);
         }
         finally
         {
             TestContext.Current.TestOutputHelper!.WriteLine(cluster.Agent.Log);
         }
-
-        Match Result() => Regex.Match(cluster.Agent.Log, "RESULT (?<json>{.*})", RegexOptions.None, Regex.InfiniteMatchTimeout);
-
-        Task UntilAsync(Func<Task<bool>> condition, string what) => Eventually.TrueAsync(
-            () => cluster.Agent.HasExited ? throw new InvalidOperationException("the machine stopped") : condition(), what);
     }
+
+    private static Task LoggedAsync(AgentCluster cluster, string pattern, string what) => UntilAsync(
+        cluster, () => Task.FromResult(Regex.IsMatch(cluster.Agent.Log, pattern, RegexOptions.None, Regex.InfiniteMatchTimeout)), what);
+
+    private static Task UntilAsync(AgentCluster cluster, Func<Task<bool>> condition, string what) => Eventually.TrueAsync(
+        () => cluster.Agent.HasExited ? throw new InvalidOperationException("the machine stopped") : condition(), what);
 }

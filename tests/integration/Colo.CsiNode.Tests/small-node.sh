@@ -5,6 +5,7 @@
 # this machine's, and the agent's ports are forwarded, so the agent's command line is the same as outside. The output is its console.
 #
 # The same file is the machine's init. When a volume is published at KUBELET/pods/starved, it starves the machine and prints "RESULT ...".
+# When one is published at KUBELET/pods/pod, it kills the agent under load, and then waits for the volume to grow.
 set -eu
 readonly memory_mib=640 load_seconds=60
 
@@ -70,15 +71,48 @@ node() {
   "$keeper" "$run/keeper/devices.sock" &
   "$keeper" tools "$run/keeper/tools.sock" &
   "$@" &
+  agent=$!
   socat "TCP-LISTEN:$csi_port,bind=127.0.0.1,fork" "UNIX:$kubelet/plugins/csi.colo.dev/csi.sock" &
-  until volume=$(grep -o "$kubelet/pods/starved/[^ ]*" /proc/mounts); do sleep 2; done
-  starve "$volume"
+  until volume=$(grep -o "$kubelet/pods/[^ ]*" /proc/mounts); do sleep 2; done
+  cd "$volume"
+  case $volume in */starved/*) starve ;; *) restart_and_grow "$@" ;; esac
   wait
 }
 
+# fio writes and verifies all the time. It appends a line to /run/passes after each pass.
+restart_and_grow() {
+  : >/run/passes
+  while fio --name=load --filename=data --size=2m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 --verify_state_save=0 \
+    --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64 --loops=3 --thread --output=/run/fio.txt || ! echo 'a write failed'; do
+    echo >>/run/passes
+  done &
+  for _ in first second; do
+    await_pass
+    kill -KILL "$agent"
+    wait "$agent" || true
+    "$@" &
+    agent=$!
+  done
+  await_pass
+  echo RESTARTED
+  until [ "$(df -m --output=size . | tail -n 1)" -gt 100 ]; do sleep 1; done
+  dd if=/dev/zero of=large bs=1M count=80 conv=fsync status=none
+  await_pass
+  kernel_errors
+  echo GROWN
+}
+
+# Waits for a pass that has begun after this call, and then for the first writes of the next one.
+await_pass() {
+  goal=$(($(wc -l </run/passes) + 2))
+  until [ "$(wc -l </run/passes)" -ge $goal ]; do sleep 0.5; done
+  until grep -qv '^ *0 *0$' /sys/block/loop0/inflight; do :; done
+}
+
+kernel_errors() { dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' || true; }
+
 # Two programs dirty the page cache, and a third takes all available memory again and again. fio measures direct writes meanwhile.
 starve() {
-  cd "$1"
   dd if=/dev/zero of=probe bs=1M count=4 conv=fsync status=none
   for file in first second; do
     timeout $load_seconds sh -c "while dd if=/dev/zero of=$file bs=1M count=400 status=none; do :; done; echo 'a write failed'" &
@@ -88,9 +122,11 @@ starve() {
   fio --name=probe --filename=probe --rw=randwrite --direct=1 --thinktime=50ms --time_based --runtime=$load_seconds --thread \
     --output-format=json >/run/fio.json
   sync .
-  dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' || true
+  kernel_errors
   echo "RESULT $(jq -c --argjson stalls "$(awk '/^allocstall/ { n += $2 } END { print n }' /proc/vmstat)" \
-    '.jobs[0] | {error, writes: .write.total_ios, longestSeconds: (.write.clat_ns.max / 1e9), memoryStalls: $stalls}' /run/fio.json)"
+    --argjson mib "$(awk '{ print int($7 / 2048) }' /sys/block/loop0/stat)" \
+    '.jobs[0] | {error, writes: .write.total_ios, longestSeconds: (.write.clat_ns.max / 1e9), memoryStalls: $stalls, writtenMiB: $mib}' \
+    /run/fio.json)"
 }
 
 if [ $$ != 1 ]; then host "$@"; elif [ "${1:-}" = node ]; then node; else init; fi

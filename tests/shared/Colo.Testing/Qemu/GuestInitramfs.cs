@@ -5,15 +5,17 @@ namespace Colo.Testing.Qemu;
 /// <summary>The distribution's kernel, and an initramfs with busybox, the virtio modules and an init script.</summary>
 public sealed record GuestInitramfs(string KernelPath, string InitramfsPath)
 {
-    /// <summary>Uses the newest kernel in /boot and prefers cloud kernels.</summary>
+    /// <summary>Uses the first matching kernel in /boot by name, and prefers cloud kernels.</summary>
     /// <param name="init">The default is guest-init.sh.</param>
     /// <param name="drivers">The modules that the script loads, besides those for a virtio disk.</param>
-    public static async Task<GuestInitramfs> BuildAsync(TempDirectory directory, string? init = null, string drivers = "")
+    /// <param name="series">The start of the kernel's version, such as "6.1.".</param>
+    public static async Task<GuestInitramfs> BuildAsync(
+        TempDirectory directory, string? init = null, string drivers = "", string series = "")
     {
-        string kernel = Directory.GetFiles("/boot", "vmlinuz-*")
+        string kernel = Directory.GetFiles("/boot", $"vmlinuz-{series}*")
             .OrderByDescending(path => path.Contains("cloud", StringComparison.Ordinal))
-            .ThenByDescending(path => path, StringComparer.Ordinal)
-            .FirstOrDefault() ?? throw new FileNotFoundException("no /boot/vmlinuz-*: the guest needs a kernel (make deps)");
+            .ThenBy(path => path, StringComparer.Ordinal)
+            .FirstOrDefault() ?? throw new FileNotFoundException($"no /boot/vmlinuz-{series}*: the guest needs a kernel (make deps)");
         string version = Path.GetFileName(kernel)["vmlinuz-".Length..];
         string root = Directory.CreateDirectory(directory.File("initramfs")).FullName;
         init ??= Path.Combine(Built.Repository, "tests", "shared", "Colo.Testing", "Qemu", "guest-init.sh");
