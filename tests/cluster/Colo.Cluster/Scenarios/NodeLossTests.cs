@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Colo.Cluster.Lab;
+using Colo.Nbd.Client;
 using Colo.Testing;
 
 namespace Colo.Cluster.Scenarios;
@@ -30,6 +31,22 @@ public sealed class NodeLossTests(KubeCluster cluster) : Scenario(cluster)
         await volume.WaitProtectedAsync();
         await guest.DisposeAsync();
         await volume.VerifyAsync();
+    }
+
+    /// <summary>No request fails, and no packet closes the connection. Only the primary's keepalive notices the loss.</summary>
+    [Fact]
+    public async Task Secondary_killed_under_an_idle_guest()
+    {
+        Volume volume = await VolumeAsync();
+        await using NbdClientDevice idle =
+            await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = volume.EndpointOn(volume.Primary) });
+
+        await volume.Secondary.KillAsync();
+        await volume.WaitStatusAsync("secondaryState", "Stale");
+        await volume.Secondary.BootAsync();
+        await volume.WaitProtectedAsync();
+
+        await KillPrimaryAsync(volume);
     }
 
     private static async Task KillPrimaryAsync(Volume volume)
