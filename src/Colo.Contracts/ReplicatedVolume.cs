@@ -1,6 +1,6 @@
 namespace Colo.Contracts;
 
-/// <summary>A disk of a virtual machine that is kept on two nodes, so that it survives the loss of one.</summary>
+/// <summary>A disk of a pod or virtual machine that is kept on two nodes, so that it survives the loss of one.</summary>
 public sealed record ReplicatedVolume
 {
     public const string Group = "colo.dev";

@@ -38,7 +38,7 @@ public sealed record ReplicatedVolumeStatus
 
     /// <summary>
     /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized,
-    /// consumers and the fields whose names start with "record". It increases with each change of the record.
+    /// consumers, minSizeBytes and the fields whose names start with "record". It increases with each change of the record.
     /// </summary>
     public long? RecordRevision { get; init; }
 

@@ -7,7 +7,7 @@ namespace Colo.Simulation.Tests;
 /// <summary>Runs a fixed range of seeds. `make simulate` runs more, and random ones.</summary>
 public sealed partial class BoundedRunTests(ITestOutputHelper output)
 {
-    /// <summary>Enough forevery fault and every transition of <see cref="MustBeExercised"/>.</summary>
+    /// <summary>Enough for every fault and every transition of <see cref="MustBeExercised"/>.</summary>
     private const int Seeds = 149;
 
     /// <summary>Entries that the coverage table must have.</summary>
