@@ -224,14 +224,17 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     public async Task The_open_connection_of_a_revoked_consumer_does_not_block_a_clone()
     {
         string uid = await nodes.CreateAsync("x", "b");
-        await using IVolumeFront front = await nodes.OpenGrantedAsync("y", uid);
+        long token = nodes.Change(uid, r => r with { Consumers = [new("y", r.Revision + 1, ConsumerAccess.Exclusive)] }).Revision;
         ConsumerGate gate = nodes.User("x").Gates.Of(uid);
+
+        // A front would read the record and leave. A frozen node does not.
+        await using PrimaryLink frozen = await gate.OpenLocalAsync(new FrontTarget(uid, "x", 1, "y", token), CancellationToken.None);
         (await gate.RefusalOfCopyAsync(CancellationToken.None)).ShouldNotBeNull();
 
         nodes.Change(uid, r => r with { Consumers = [] });
 
         await Eventually.TrueAsync(async () => await gate.RefusalOfCopyAsync(CancellationToken.None) is null, "the volume may be copied");
-        (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+        frozen.HasEnded.ShouldBeTrue();
     }
 
     [Fact]
