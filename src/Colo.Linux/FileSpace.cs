@@ -10,7 +10,8 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
     private const int PunchHole = Constants.FALLOC_FL_PUNCH_HOLE | Constants.FALLOC_FL_KEEP_SIZE;
     private const int ZeroRange = Constants.FALLOC_FL_ZERO_RANGE | Constants.FALLOC_FL_KEEP_SIZE;
 
-    private readonly Lazy<bool> reportsHoles = new(() => !facts.IsBlockDevice && HoleCheck.IsReliable(Path.GetDirectoryName(facts.Path)!));
+    private readonly Lock checking = new();
+    private bool? reportsHoles;
 
     /// <summary>Zeroes a range with fallocate. Returns NotSupported and changes nothing if that is impossible.</summary>
     public BlockStatus ZeroFast(BlockRange range, RequestFlags flags)
@@ -51,15 +52,26 @@ internal sealed class FileSpace(FileDescriptor descriptor, FileFacts facts)
     /// <summary>Reports data if the file system cannot find holes reliably.</summary>
     public BlockStatus Map(BlockRange range, IList<BlockExtent> extents, int maxExtents)
     {
+        bool findsHoles = ReportsHoles();
         long at = range.Offset;
         for (int found = 0; found < maxExtents && at < range.End; found++)
         {
-            BlockExtent extent = reportsHoles.Value ? ExtentAt(at, range.End) : new BlockExtent(range, ExtentKind.Data);
+            BlockExtent extent = findsHoles ? ExtentAt(at, range.End) : new BlockExtent(range, ExtentKind.Data);
             extents.Add(extent);
             at = extent.Range.End;
         }
 
         return BlockStatus.Ok;
+    }
+
+    /// <summary>A check that could not run, for example on a full file system, is repeated at the next call.</summary>
+    private bool ReportsHoles()
+    {
+        lock (checking)
+        {
+            reportsHoles ??= facts.IsBlockDevice ? false : HoleCheck.IsReliable(Path.GetDirectoryName(facts.Path)!);
+            return reportsHoles ?? false;
+        }
     }
 
     private BlockExtent ExtentAt(long at, long end)
@@ -103,8 +115,8 @@ internal static class HoleCheck
     private const int Length = 1 << 20;
     private const int Written = 512 << 10;
 
-    /// <summary>Writes to the middle of a new file and seeks its first data. Also returns false if the check cannot run.</summary>
-    public static bool IsReliable(string directory)
+    /// <summary>Writes to the middle of a new file and seeks its first data. Returns null if the check cannot run.</summary>
+    public static bool? IsReliable(string directory)
     {
         string path = Path.Combine(directory, $".holes-{Guid.NewGuid():N}");
         try
@@ -116,7 +128,7 @@ internal static class HoleCheck
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            return false;
+            return null;
         }
         finally
         {

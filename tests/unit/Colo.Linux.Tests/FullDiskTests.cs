@@ -51,6 +51,22 @@ public sealed class FullDiskTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_file_that_was_first_mapped_on_a_full_file_system_reports_its_holes_when_there_is_space_again()
+    {
+        await using RawFile file = RawFile.Create(directory.File("disk"), 16 << 20);
+        (await file.WriteAsync(0, new byte[4 << 20])).ShouldBe(BlockStatus.NoSpace);
+        BlockRange hole = new(8 << 20, 1 << 20);
+        List<BlockExtent> whileFull = [], afterwards = [];
+        (await file.GetExtentsAsync(hole, whileFull)).ShouldBe(BlockStatus.Ok);
+
+        (await file.DiscardAsync(new BlockRange(0, 1 << 20))).ShouldBe(BlockStatus.Ok);
+        (await file.GetExtentsAsync(hole, afterwards)).ShouldBe(BlockStatus.Ok);
+
+        whileFull.ShouldHaveSingleItem().Kind.ShouldBe(ExtentKind.Data);
+        afterwards.ShouldHaveSingleItem().Kind.ShouldBe(ExtentKind.Hole | ExtentKind.Zero);
+    }
+
+    [Fact]
     public void A_state_file_with_slots_can_be_written_on_a_full_disk_for_ever()
     {
         const int SlotBytes = 32 << 10;
