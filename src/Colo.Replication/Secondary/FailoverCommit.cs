@@ -16,6 +16,9 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
 {
     private const int ChunkBytes = 1 << 20;
 
+    /// <summary>The smallest hole of common file systems.</summary>
+    private const int HoleBytes = 4096;
+
     /// <summary>Keeps the commit and guest writes out of each other's ranges.</summary>
     private readonly RangeLock inFlight = new();
     private volatile bool failed;
@@ -23,6 +26,20 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <summary>A restart may find the record Done and drop the buffers. So a guest write succeeds only if the disk has it.</summary>
     private volatile bool mayBeDone;
     private volatile TaskCompletionSource<BlockStatus> completion = Pending();
+
+    /// <summary>The pool was full during this commit. From then on, the commit needs no more space than its result.</summary>
+    private bool savesSpace;
+
+    private enum Pass
+    {
+        /// <summary>One request for each run of buffered grains.</summary>
+        WholeRuns,
+
+        HolesOnly,
+
+        /// <summary>The zeroes within a run stay holes.</summary>
+        HolesAndData,
+    }
 
     /// <summary>The result of a flush during the commit. Ok means that every completed write is durable on the secondary disk.</summary>
     public Task<BlockStatus> Completion => completion.Task;
@@ -115,19 +132,23 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
     /// <returns>False after an error, which is latched. Null if cancelled. Waiting flushes then get Shutdown.</returns>
     public async Task<bool?> RunAsync(CancellationToken token)
     {
-        for (long from = 0; NextHeld(from, out BlockRange run); from = run.End)
+        BlockStatus status = savesSpace ? BlockStatus.NoSpace : await CommitAsync(Pass.WholeRuns, token);
+        if (status == BlockStatus.NoSpace)
         {
-            if (token.IsCancellationRequested)
-            {
-                End(BlockStatus.Shutdown);
-                return null;
-            }
+            savesSpace = true;
+            status = await CommitAsync(Pass.HolesOnly, token);
+            status = status == BlockStatus.Ok ? await CommitAsync(Pass.HolesAndData, token) : status;
+        }
 
-            BlockStatus status = await CommitAsync(run);
-            if (status != BlockStatus.Ok)
-            {
-                return Fail(status, $"committing {run} into the secondary disk: {status}");
-            }
+        if (status == BlockStatus.Shutdown && token.IsCancellationRequested)
+        {
+            End(BlockStatus.Shutdown);
+            return null;
+        }
+
+        if (status != BlockStatus.Ok)
+        {
+            return false;
         }
 
         BlockStatus flushed = await disk.FlushAsync();
@@ -136,19 +157,69 @@ internal sealed class FailoverCommit(IBlockDevice disk, CheckpointBuffers buffer
 
     private int GrainBytes => Math.Max(buffers.Copied.GrainBytes, buffers.Written.GrainBytes);
 
-    private async ValueTask<BlockStatus> CommitAsync(BlockRange run)
+    /// <summary>Latches an error, except for a full pool that the next pass may avoid.</summary>
+    private async ValueTask<BlockStatus> CommitAsync(Pass pass, CancellationToken token)
+    {
+        for (long from = 0; NextHeld(from, out BlockRange run); from = run.End)
+        {
+            if (token.IsCancellationRequested)
+            {
+                return BlockStatus.Shutdown;
+            }
+
+            BlockStatus status = await CommitAsync(pass, run);
+
+            // A new hole can need a block for the file system's metadata. Later holes may free one.
+            if (status == BlockStatus.Ok || (status, pass) is (BlockStatus.NoSpace, Pass.HolesOnly))
+            {
+                continue;
+            }
+
+            if ((status, pass) is not (BlockStatus.NoSpace, Pass.WholeRuns))
+            {
+                Fail(status, $"committing {run} into the secondary disk: {status}");
+            }
+
+            return status;
+        }
+
+        return BlockStatus.Ok;
+    }
+
+    private async ValueTask<BlockStatus> CommitAsync(Pass pass, BlockRange run)
     {
         using RangeLock.Held held = await inFlight.AcquireAsync(run.ExpandTo(GrainBytes, disk.LengthBytes));
         using PooledBuffer content = await BufferPool.Shared.RentAsync((int)run.Length);
         BlockStatus status = await view.ReadAsync(buffers, run.Offset, content.Memory);
-        if (status != BlockStatus.Ok)
+        for (int at = 0; status == BlockStatus.Ok && at < run.Length;)
         {
-            return status;
+            int length = AlikeBytes(content.Span[at..], pass == Pass.WholeRuns ? (int)run.Length : HoleBytes, out bool isZero);
+            if (isZero)
+            {
+                status = await ZeroFallback.WriteZeroesAsync(disk, new(run.Offset + at, length), RequestFlags.MayUnmap);
+            }
+            else if (pass != Pass.HolesOnly)
+            {
+                status = await disk.WriteAsync(run.Offset + at, content.Memory.Slice(at, length));
+            }
+
+            at += length;
         }
 
-        return content.Span.IsAllZero()
-            ? await ZeroFallback.WriteZeroesAsync(disk, run, RequestFlags.MayUnmap)
-            : await disk.WriteAsync(run.Offset, content.Memory);
+        return status;
+    }
+
+    /// <summary>The length of the leading blocks that are all zero, or that all contain data.</summary>
+    private static int AlikeBytes(Span<byte> content, int blockBytes, out bool isZero)
+    {
+        int length = Math.Min(blockBytes, content.Length);
+        isZero = content[..length].IsAllZero();
+        while (length < content.Length && content[length..Math.Min(length + blockBytes, content.Length)].IsAllZero() == isZero)
+        {
+            length += blockBytes;
+        }
+
+        return Math.Min(length, content.Length);
     }
 
     private bool NextHeld(long from, out BlockRange run)
