@@ -39,11 +39,17 @@ public sealed record EpochRecord(long Epoch, EpochPhase Phase)
 public sealed record EpochOverlays(long Epoch, IOverlayDevice Hidden, IOverlayDevice Active);
 
 /// <summary>
-/// Creates, opens and deletes overlay pairs, and stores the <see cref="EpochRecord"/>. Only <see cref="PrepareAsync"/> and
-/// <see cref="DiscardAsync"/> may overlap other calls. Failures throw IOException.
+/// Creates, opens and deletes overlay pairs, and stores the <see cref="EpochRecord"/>. Only <see cref="PrepareAsync"/>,
+/// <see cref="DiscardAsync"/> and <see cref="DiskFitsWithoutBuffersAsync"/> may overlap other calls. Failures throw IOException.
 /// </summary>
 public interface IEpochStore
 {
+    /// <summary>The buffers take their space from the pool of the secondary disk.</summary>
+    bool IsInPool => false;
+
+    /// <summary>For buffers in the pool: their space and the free space could fill every hole of the disk. False if unknown.</summary>
+    ValueTask<bool> DiskFitsWithoutBuffersAsync() => new(false);
+
     ValueTask<EpochRecord> ReadAsync();
 
     /// <summary>Called once, at the start. Deletes all other pairs. Returns null if the pair is missing, and for epoch 0.</summary>

@@ -119,10 +119,16 @@ public sealed partial class SecondaryReplica
                 : ForwardFailed(ReplicationError.Backup, BlockStatus.IoError, $"cannot store the epoch record before a write at {range}");
         }
 
+        bool keepsOlder = copied == BlockStatus.NoSpace && await MustKeepOlderAsync(isBufferFull: true);
         if (!Accepts(target))
         {
             // A failover has begun meanwhile, and may need the buffers.
             return BlockStatus.Shutdown;
+        }
+
+        if (keepsOlder)
+        {
+            return ForwardFailed(ReplicationError.Backup, copied, $"saving the older content of {range} in the pool: {copied}");
         }
 
         if (!isResyncTarget && copied is not (BlockStatus.NoSpace or BlockStatus.Overflow))
@@ -132,8 +138,8 @@ public sealed partial class SecondaryReplica
             return copied;
         }
 
-        // A resync matters more than the older content, and its write repairs an unreadable sector. No write can wait for a checkpoint
-        // to free space, because the checkpoint waits for the write.
+        // The resync can continue without the older content, and its write repairs an unreadable sector. No write can wait for a
+        // checkpoint to free space, because the checkpoint waits for the write.
         bool mayDrop = isResyncTarget || copied != BlockStatus.Overflow || !DetachesWhenFull;
         return mayDrop && await TryDropCheckpointAsync()
             ? BlockStatus.Ok

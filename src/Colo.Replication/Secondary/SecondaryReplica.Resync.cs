@@ -12,7 +12,7 @@ public sealed partial class SecondaryReplica
 
     private bool awaitsAnnouncement;
 
-    /// <summary>The disk or the buffers were full in this epoch, so the next resync keeps no older content.</summary>
+    /// <summary>The disk or the buffers were full in this epoch, so the next resync may need the space of the buffers.</summary>
     private bool ranOutOfSpace;
 
     /// <summary>The disk is the target of a resync. Its latest content must not be promoted before the next checkpoint.</summary>
@@ -54,7 +54,7 @@ public sealed partial class SecondaryReplica
             awaitsAnnouncement = false;
             // This attach makes the range of a failed write equal again.
             ForgetForwardFailure();
-            if (isResyncTarget && (announcement.IsEqual || ranOutOfSpace))
+            if (isResyncTarget && (announcement.IsEqual || (ranOutOfSpace && !await MustKeepOlderAsync(isBufferFull: false))))
             {
                 // An equal copy gets no resync, so that phase ends here, without a checkpoint until the next one. If space ran out, the
                 // resync runs without the older content.
@@ -71,6 +71,14 @@ public sealed partial class SecondaryReplica
             calls.Release();
         }
     }
+
+    /// <summary>
+    /// The older content may be the last consistent copy. A lack of space ends it only if that lets the resync complete. The secondary
+    /// does not know which ranges will follow, so it assumes that they fill the whole disk.
+    /// </summary>
+    /// <param name="isBufferFull">The medium of the buffers has no space. False if the disk has none.</param>
+    private async ValueTask<bool> MustKeepOlderAsync(bool isBufferFull) =>
+        HoldsOlder && !(epochs.IsInPool ? await epochs.DiskFitsWithoutBuffersAsync() : isBufferFull);
 
     /// <summary>The disk holds one known generation, which is worth keeping during a resync.</summary>
     private bool IsConsistent => lineage?.Record is { Current.IsNone: false, Target.IsNone: true };

@@ -11,6 +11,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     private readonly IBlockDevice disk;
     private readonly BufferPolicy policy;
     private readonly ReplicaLineage? lineage;
+    private readonly IEpochStore epochs;
     private readonly BufferRotation rotation;
     private readonly TermGuard terms;
     private readonly TimeProvider time;
@@ -43,7 +44,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         (this.disk, this.terms, this.time, this.observer) = (disk, terms, time, observer);
         closing = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
         errors = new ErrorLatch(time, observer);
-        this.lineage = lineage;
+        (this.lineage, this.epochs) = (lineage, epochs);
         policy = options.Buffer;
         storeCommitted = options.StoreCommittedAsync;
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);

@@ -57,6 +57,8 @@ public sealed class EpochStore : IBufferStore
     /// <summary>Called with true if the buffers may still grow. That includes idle ones, which cannot change their medium.</summary>
     public Action<bool>? InUse { get; init; }
 
+    public bool IsInPool { get; init; }
+
     public static bool IsIn(string directory) => Paths.Exists(Path.Combine(directory, RecordName));
 
     /// <summary>Enlarges the buffers of a closed replica. One that cannot grow is deleted, so its checkpoint counts as lost.</summary>
@@ -83,6 +85,19 @@ public sealed class EpochStore : IBufferStore
     }
 
     public ValueTask<EpochRecord> ReadAsync() => new(Read());
+
+    public async ValueTask<bool> DiskFitsWithoutBuffersAsync() => await FileThread.RunAsync(() =>
+    {
+        try
+        {
+            long bufferBytes = Directory.GetFiles(directory, "*.qcow2").Sum(Paths.AllocatedBytes);
+            return lengthBytes - Paths.AllocatedBytes(diskPath) <= bufferBytes + new DriveInfo(directory).AvailableFreeSpace;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    });
 
     public async ValueTask<EpochOverlays?> OpenAsync(long epoch)
     {

@@ -163,6 +163,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         string life = spec.Role == Role.Primary ? BootId.Current : cacheLife;
         return new EpochStore(Buffer(medium), Disk, spec.SizeBytes, life, HasDisk ? FileIdentity.Of(Disk).Name : "")
         {
+            IsInPool = medium == BufferMedium.Disk,
             InUse = inUse => Reserve(medium, inUse ? spec.Buffer.LimitBytes : 0),
         };
     }
