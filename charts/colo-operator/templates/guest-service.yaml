@@ -10,7 +10,7 @@ spec:
   selector:
     {{- include "colo-operator.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: agent
-  # The connections of one guest should reach one agent. On different nodes, each new one briefly interrupts the others.
+  # The connections of one guest must reach one agent. A connection that writes makes the older ones on other nodes fail.
   sessionAffinity: ClientIP
   ports:
     - {name: nbd, port: {{ .Values.agent.ports.guest }}, targetPort: guest, protocol: TCP}

@@ -18,9 +18,14 @@ internal sealed partial class ConsumerGate
     private bool refusesGuests;
     private int isAbandoned;
 
-    private sealed class GuestAdmission(GuestTarget target)
+    private sealed class GuestAdmission(GuestTarget target, PrimaryCache cache)
     {
         public GuestTarget Target => target;
+
+        public GuestTicket Ticket => cache.Ticket.GetValueOrDefault();
+
+        /// <summary>The link only tells the guest's node that the connection must fail.</summary>
+        public bool IsSuperseded => cache.IsSuperseded;
 
         /// <summary>Cuts the link, and waits until its last request has ended.</summary>
         public Func<Task> CloseAsync { get; set; } = () => Task.CompletedTask;
@@ -30,6 +35,8 @@ internal sealed partial class ConsumerGate
 
     /// <summary>Any agent may connect its guests. Otherwise only the secondary's may.</summary>
     public bool AdmitsGuestsOfAllNodes { get; init; }
+
+    public GuestWriters Writers { get; init; }
 
     /// <summary>Null if this primary no longer serves guests.</summary>
     public long? ServedTerm =>
@@ -52,9 +59,9 @@ internal sealed partial class ConsumerGate
     /// <exception cref="IOException">The guest is refused.</exception>
     public async Task<PrimaryLink> OpenLocalAsync(GuestTarget target, CancellationToken token)
     {
-        PrimaryCache cache = await CheckAsync(target, token);
-        GuestAdmission admission = new(target);
-        DirectLink link = new(disk.OpenClient(), cache, Metrics, group => FenceAsync(admission, group));
+        PrimaryCache cache = WithTicket(await CheckAsync(target, token), target);
+        GuestAdmission admission = new(target, cache);
+        DirectLink link = new(disk.OpenClient(), cache, Metrics, fence => FenceAsync(admission, fence));
         admission.CloseAsync = () =>
         {
             link.End("the primary closed the connection");
@@ -77,8 +84,8 @@ internal sealed partial class ConsumerGate
     /// <exception cref="IOException">The guest is refused.</exception>
     public async Task<NbdExport> OpenRemoteAsync(GuestTarget target, CancellationToken token)
     {
-        PrimaryCache cache = await CheckAsync(target, token);
-        GuestAdmission admission = new(target);
+        PrimaryCache cache = WithTicket(await CheckAsync(target, token), target);
+        GuestAdmission admission = new(target, cache);
         NbdExport export = new(target.ExportName, disk)
         {
             Description = cache.Description,
@@ -86,7 +93,7 @@ internal sealed partial class ConsumerGate
             Access = new(),
             Budget = remoteGuests,
             Metrics = Metrics,
-            Checkpoint = async group => await FenceAsync(admission, group) ? BlockStatus.Ok : BlockStatus.Shutdown,
+            Checkpoint = async argument => await FenceAsync(admission, GuestFence.Of(argument)) ? BlockStatus.Ok : BlockStatus.Shutdown,
             Open = async (_, aborted) =>
             {
                 await AdmitAsync(admission, aborted);
@@ -147,6 +154,15 @@ internal sealed partial class ConsumerGate
         return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
     }
 
+    private PrimaryCache WithTicket(PrimaryCache cache, GuestTarget target)
+    {
+        lock (guard)
+        {
+            GuestTicket ticket = target.Purpose == GuestPurpose.Resume ? target.Ticket : Writers.NewTicket();
+            return cache with { Ticket = ticket, IsSuperseded = Writers.Supersede(target.Node, ticket) };
+        }
+    }
+
     private string? RefusalOfNode(GuestTarget target) =>
         target.Node == node ? null
         : Known is { } record ? RefusalOfGuestNode(record, target.Node, AdmitsGuestsOfAllNodes)
@@ -167,6 +183,16 @@ internal sealed partial class ConsumerGate
         {
             RequireServingLocked();
             GuestTarget target = admission.Target;
+            if (!admission.IsSuperseded && Writers.Supersede(target.Node, admission.Ticket))
+            {
+                throw new IOException("a guest on another node has changed the disk during the handshake");
+            }
+
+            if (target.HasChanged)
+            {
+                AddWriterLocked(admission);
+            }
+
             EvictGuestsLocked(
                 other => (other.Target.Node, other.Target.Connection) == (target.Node, target.Connection)
                     || RefusalOfNode(other.Target) is not null);
@@ -182,7 +208,7 @@ internal sealed partial class ConsumerGate
     }
 
     /// <summary>Cuts the links of all other groups and waits for their requests. False if the caller's own link was cut.</summary>
-    private async Task<bool> FenceAsync(GuestAdmission caller, long group)
+    private async Task<bool> FenceAsync(GuestAdmission caller, GuestFence fence)
     {
         Task replaced;
         lock (guard)
@@ -192,13 +218,25 @@ internal sealed partial class ConsumerGate
                 return false;
             }
 
-            EvictGuestsLocked(other => other != caller && (other.Target.Node, other.Target.Group) != (caller.Target.Node, group));
+            if (fence.IsForChange)
+            {
+                AddWriterLocked(caller);
+            }
+
+            EvictGuestsLocked(other => other != caller && (other.Target.Node, other.Target.Group) != (caller.Target.Node, fence.Group));
             replaced = evicted;
         }
 
         // Another fence may cut the caller, and wait for this request.
         await Task.WhenAny(replaced, caller.Cut.Task);
         return !caller.Cut.Task.IsCompleted;
+    }
+
+    /// <summary>Cuts the links that the writer supersedes. Their connections fail when they resume.</summary>
+    private void AddWriterLocked(GuestAdmission writer)
+    {
+        evicted = Task.WhenAll(evicted, Writers.AddAsync(writer.Target.Node, writer.Ticket));
+        EvictGuestsLocked(other => !other.IsSuperseded && Writers.Supersede(other.Target.Node, other.Ticket));
     }
 
     private void EvictGuestsLocked(Predicate<GuestAdmission> isReplaced)

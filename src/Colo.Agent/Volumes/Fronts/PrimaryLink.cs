@@ -14,15 +14,28 @@ internal sealed record FrontTarget(string Uid, string Primary, long Term, string
 internal sealed record PrimaryCache(string Node, string Life, string RecoveredLife, bool MayMissWrites)
 {
     private const string Complete = "complete";
+    private const string Superseded = "superseded";
 
     /// <summary>Null if an older agent described the cache.</summary>
     public CacheLosses? Losses { get; init; }
 
+    /// <summary>Only for a guest: the ticket of its connection.</summary>
+    public GuestTicket? Ticket { get; init; }
+
+    /// <summary>Only for a guest: a newer guest of another node has changed the disk, so this one must not use the link.</summary>
+    public bool IsSuperseded { get; init; }
+
     /// <summary>The description of the NBD export.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
-        + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "");
+        + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
+        + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : "current")}" : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
+        description?.Split(' ') is [.. var cache, var text, var state] && GuestTicket.Parse(text) is { } ticket
+            ? ParseCache(node, string.Join(' ', cache)) with { Ticket = ticket, IsSuperseded = state == Superseded }
+            : ParseCache(node, description);
+
+    private static PrimaryCache ParseCache(string node, string? description) =>
         description?.Split('/') is [var life, var recovered, var state, .. var rest]
             ? new(node, life, recovered, state != Complete)
             {
@@ -66,7 +79,7 @@ internal abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsy
         status == BlockStatus.Ok || (status != BlockStatus.Shutdown && !HasEnded);
 
     /// <summary>For a guest: the primary cuts the links of other groups, and waits for their requests. False if it did not.</summary>
-    public virtual Task<bool> FenceAsync(long group) => Task.FromResult(false);
+    public virtual Task<bool> FenceAsync(GuestFence fence) => Task.FromResult(false);
 
     /// <summary>Fails the pending requests without waiting for the primary.</summary>
     public void End(string reason)

@@ -20,8 +20,8 @@ internal sealed class RemoteLink : PrimaryLink
     public override ValueTask<BlockStatus> SendAsync(in FrontRequest request) => request.SendTo(device);
 
     /// <summary>Leaves the connection's thread, which completes the command.</summary>
-    public override async Task<bool> FenceAsync(long group) =>
-        await device.CheckpointAsync(group).AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding) == BlockStatus.Ok;
+    public override async Task<bool> FenceAsync(GuestFence fence) =>
+        await device.CheckpointAsync(fence.Argument).AsTask().ConfigureAwait(ConfigureAwaitOptions.ForceYielding) == BlockStatus.Ok;
 
     public override async ValueTask DisposeAsync()
     {

@@ -8,8 +8,8 @@ namespace Colo.Agent.Volumes;
 /// A guest's connection to the primary in this process. Unlike <see cref="LocalLink"/>, it copies nothing. So a request that a disk is
 /// executing stays pending after the link has ended.
 /// </summary>
-/// <param name="fence">Cuts the links of other groups. False if this link was cut first.</param>
-internal sealed class DirectLink(IClientDevice client, PrimaryCache cache, NbdExportMetrics metrics, Func<long, Task<bool>> fence)
+/// <param name="cut">Cuts the links of other groups. False if this link was cut first.</param>
+internal sealed class DirectLink(IClientDevice client, PrimaryCache cache, NbdExportMetrics metrics, Func<GuestFence, Task<bool>> cut)
     : PrimaryLink(cache, client.LengthBytes)
 {
     private readonly IClientDevice client = client;
@@ -42,9 +42,9 @@ internal sealed class DirectLink(IClientDevice client, PrimaryCache cache, NbdEx
         return status != BlockStatus.Shutdown;
     }
 
-    public override async Task<bool> FenceAsync(long group)
+    public override async Task<bool> FenceAsync(GuestFence fence)
     {
-        Task<bool> fenced = fence(group);
+        Task<bool> fenced = cut(fence);
         await Task.WhenAny(fenced, Ended);
         return !HasEnded && await fenced;
     }

@@ -61,7 +61,7 @@ internal sealed class GuestEndpoint
         try
         {
             await using PrimaryLink link = await ConnectAsync(
-                await FindPrimaryAsync(token), Node.NewId(), isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open, token);
+                await FindPrimaryAsync(token), Node.NewId(), isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open, default, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
             return NbdExportAnswer.Serve(Export);
         }
@@ -105,7 +105,8 @@ internal sealed class GuestEndpoint
     /// has overwritten on the new one.
     /// </summary>
     /// <exception cref="IOException">The primary is unreachable or refuses the guest, or a link of a higher term has existed.</exception>
-    public async Task<PrimaryLink> ConnectAsync(PrimaryTerm primary, long connection, GuestPurpose purpose, CancellationToken token)
+    public async Task<PrimaryLink> ConnectAsync(
+        PrimaryTerm primary, long connection, GuestPurpose purpose, (GuestTicket Ticket, bool HasChanged) past, CancellationToken token)
     {
         string replaced = $"the primary of term {primary.Term} on {primary.Node} was replaced";
         if (primary.Term < Interlocked.Read(ref highestTerm))
@@ -113,7 +114,8 @@ internal sealed class GuestEndpoint
             throw new IOException(replaced);
         }
 
-        PrimaryLink link = await Node.ConnectAsync(new(Volume, primary, Node.Name, connection, Group, purpose), token);
+        PrimaryLink link = await Node.ConnectAsync(
+            new(Volume, primary, Node.Name, connection, Group, purpose) { Ticket = past.Ticket, HasChanged = past.HasChanged }, token);
         List<(PrimaryLink Link, long Term)> outdated;
         long highest;
         lock (guard)
@@ -229,5 +231,5 @@ internal sealed record GuestNode(
     public bool ServesAllVolumes { get; init; }
 
     /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
-    public Func<long> NewId { get; init; } = Random.Shared.NextInt64;
+    public Func<long> NewId { get; init; } = () => Random.Shared.NextInt64(GuestFence.MaxGroup);
 }

@@ -64,6 +64,8 @@ public sealed class GuestEndpoints(
     /// <summary>The exports of the TCP listener. With TLS, a guest can open only the volumes that its certificate names.</summary>
     public INbdExportProvider OverTcp => new Provider(this, own: null, isTcp: true);
 
+    internal ILogger Log => links.GuestNode.Log;
+
     public async Task StartAsync(CancellationToken token)
     {
         if (options.ServesAllVolumes)

@@ -7,6 +7,7 @@ namespace Colo.Agent.Volumes;
 internal sealed partial class GuestFront
 {
     private readonly long id;
+    private readonly GuestTicket ticket;
     private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
 
@@ -18,7 +19,7 @@ internal sealed partial class GuestFront
 
     private GuestFront(GuestEndpoint endpoint, INbdClientConnection client, long id, LinkUse first)
     {
-        (this.endpoint, this.client, this.id) = (endpoint, client, id);
+        (this.endpoint, this.client, this.id, ticket) = (endpoint, client, id, first.Link.Cache.Ticket.GetValueOrDefault());
         (current, wanted, hadRemoteLink) = (first, first.Primary, IsRemote(first));
     }
 
@@ -30,7 +31,7 @@ internal sealed partial class GuestFront
     {
         long id = endpoint.Node.NewId();
         PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
-        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, token);
+        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, default, token);
         GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = true });
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;
@@ -132,7 +133,8 @@ internal sealed partial class GuestFront
     private async Task<PrimaryLink?> TryConnectAsync(PrimaryTerm primary, CancellationToken token)
     {
         using CancellationTokenSource left = CancellationTokenSource.CreateLinkedTokenSource(token);
-        Task<PrimaryLink> opening = endpoint.ConnectAsync(primary, id, GuestPurpose.Resume, left.Token);
+        bool hasChanged = Volatile.Read(ref changesFencedIn) != 0;
+        Task<PrimaryLink> opening = endpoint.ConnectAsync(primary, id, GuestPurpose.Resume, (ticket, hasChanged), left.Token);
         await WatchRecordAsync(primary, opening, () => endpoint.Follows, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await left.CancelAsync();
         await ((Task)opening).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -141,7 +143,11 @@ internal sealed partial class GuestFront
 
     private void Use(LinkUse next, LinkUse former, string reason)
     {
-        if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
+        if (next.Link.Cache.IsSuperseded)
+        {
+            Fail("a guest that connected later on another node has changed the disk");
+        }
+        else if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
         {
             Fail($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
         }

@@ -198,7 +198,7 @@ internal sealed partial class GuestFront : IClientDevice
         long term = use.Primary.Term;
         if ((isChange ? changesFencedIn : readsFencedIn) != term)
         {
-            if (!await use.Link.FenceAsync(endpoint.Group))
+            if (!await use.Link.FenceAsync(new(endpoint.Group, isChange)))
             {
                 use.Link.End("another guest has connected");
                 return false;

@@ -44,18 +44,42 @@ internal sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, stri
 {
     private const string Prefix = "guest";
 
+    /// <summary>The ticket of a connection that resumes.</summary>
+    public GuestTicket Ticket { get; init; }
+
+    /// <summary>The connection has changed the disk. The primary may not know that, if it is a new one.</summary>
+    public bool HasChanged { get; init; }
+
     /// <summary>The name of the export on the primary's replication listener.</summary>
     public string ExportName => string.Create(
         CultureInfo.InvariantCulture,
-        $"{Prefix}/{Volume.Namespace}/{Volume.Name}/{Volume.Uid}/{Primary.Term}/{Node}/{Connection}/{Group}/{Purpose}");
+        $"{Prefix}/{Volume.Namespace}/{Volume.Name}/{Volume.Uid}/{Primary.Term}/{Node}/{Connection}/{Group}/{Purpose}")
+        + $"/{Ticket}/{HasChanged}";
 
     public static GuestTarget? Parse(string export, string primary) =>
-        export.Split('/') is [Prefix, var space, var name, var uid, var term, { Length: > 0 } node, var connection, var group, var why]
+        export.Split('/') is
+        [
+            Prefix, var space, var name, var uid, var term, { Length: > 0 } node, var connection, var group, var why,
+            var ticketText, var changed
+        ]
+        && GuestTicket.Parse(ticketText) is { } ticket && bool.TryParse(changed, out bool hasChanged)
         && (Number(term), Number(connection), Number(group)) is ({ } t, { } c, { } g)
         && Enum.TryParse(why, out GuestPurpose purpose) && Enum.IsDefined(purpose)
-            ? new(new(space, name, uid), new(primary, t), node, c, g, purpose)
+            ? new(new(space, name, uid), new(primary, t), node, c, g, purpose) { Ticket = ticket, HasChanged = hasChanged }
             : null;
 
-    private static long? Number(string text) =>
+    public static long? Number(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
+}
+
+/// <param name="Group">The links of this group are spared. At most <see cref="MaxGroup"/>.</param>
+/// <param name="IsForChange">The connection is about to change the disk.</param>
+internal readonly record struct GuestFence(long Group, bool IsForChange)
+{
+    public const long MaxGroup = long.MaxValue >> 1;
+
+    /// <summary>The argument of colo:checkpoint on a remote link.</summary>
+    public long Argument => (Group << 1) | (IsForChange ? 1L : 0L);
+
+    public static GuestFence Of(long argument) => new(argument >> 1, (argument & 1) != 0);
 }

@@ -57,7 +57,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         try
         {
             await nodes.FailOverAsync(uid);
-            (await guest.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+            (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
         }
         finally
         {
@@ -66,6 +66,96 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
 
         (await ofFormer.FillAsync(0xcc)).ShouldBe(BlockStatus.Ok);
         await guest.ShouldHoldAsync(0xcc);
+    }
+
+    [Fact]
+    public async Task The_guest_of_a_frozen_primary_fails_instead_of_overwriting_its_successor()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(UriOn("a", uid));
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        Task<BlockStatus> late;
+
+        await nodes.A.SignalAsync("STOP");
+        try
+        {
+            await nodes.FailOverAsync(uid);
+            await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("b", uid));
+            (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+            late = former.FillAsync(0xaa);
+        }
+        finally
+        {
+            await nodes.A.SignalAsync("CONT");
+        }
+
+        (await late).ShouldBe(BlockStatus.IoError);
+        (await former.FillAsync(0xcc)).ShouldBe(BlockStatus.IoError);
+        await using NbdClientDevice reader = await NbdClient.ConnectAsync(UriOn("b", uid));
+        await reader.ShouldHoldAsync(0xbb);
+    }
+
+    [Fact]
+    public async Task A_restarted_primary_remembers_that_the_guest_of_a_frozen_node_has_a_successor()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await nodes.B.SignalAsync("STOP");
+        try
+        {
+            // The write gets no answer, because it waits for the frozen secondary.
+            await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("a", uid));
+            Task<BlockStatus> write = successor.FillAsync(0xbb);
+            await Eventually.TrueAsync(
+                async () => (await Tool.RunAsync("od", "-An", "-tx1", "-N1", nodes.A.DiskPath(uid))).Output.Trim() == "bb",
+                "the primary has the write");
+            await nodes.A.KillAsync();
+            await write;
+            await nodes.A.StartAsync();
+        }
+        finally
+        {
+            await nodes.B.SignalAsync("CONT");
+        }
+
+        (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+    }
+
+    [Fact]
+    public async Task A_successor_tells_the_next_primary_that_it_has_changed_the_disk()
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await using NbdClientDevice successor = await NbdClient.ConnectAsync(SharedUriOn("y", uid));
+        (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        await nodes.SwitchOverAsync(uid);
+        await successor.ShouldHoldAsync(0xbb);
+        Volumes.GuestTarget former = new(new("test", uid, uid), new("x", 2), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
+        {
+            Ticket = new(Term: 1, Number: 1),
+        };
+
+        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(former, CancellationToken.None);
+
+        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task The_target_of_a_live_migration_waits_while_the_source_writes_and_then_replaces_it()
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await using NbdClientDevice source = await NbdClient.ConnectAsync(UriOn("x", uid));
+        await using NbdClientDevice target = await ConnectOverTcpAsync("y", $"test/{uid}/{uid}", $"{uid}.test");
+        (await source.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await target.ShouldHoldAsync(0x11);
+        (await source.FillAsync(0x22)).ShouldBe(BlockStatus.Ok);
+        await target.ShouldHoldAsync(0x22);
+
+        (await target.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+
+        (await source.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+        await target.ShouldHoldAsync(0xbb);
     }
 
     [Fact]
@@ -153,14 +243,16 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
-    public async Task A_guest_that_lives_is_only_paused_by_guests_on_other_nodes()
+    public async Task A_guest_is_only_paused_by_readers_on_other_nodes_and_writers_on_its_own()
     {
         string uid = await nodes.CreateAsync("b", "x");
         await using GuestWriter guest = GuestWriter.Start(UriOn("x", uid), Load);
-        foreach (string other in new[] { UriOn("b", uid), UriOn("x", uid), SharedUriOn("y", uid) })
+        foreach (string other in new[] { UriOn("b", uid), SharedUriOn("y", uid) })
         {
             await guest.WaitForWritesAsync(Writes);
-            await Guest.WriteAsync(other, 0x22, "12M", "1M");
+            await Guest.WriteAsync(UriOn("x", uid), 0x22, "12M", "1M");
+            await using NbdClientDevice reader = await NbdClient.ConnectAsync(other);
+            (await reader.ReadAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
         }
 
         await guest.VerifyAsync();
