@@ -74,7 +74,7 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
                 client.Errors.ShouldBe(0);
 
                 // More than the former 301Mi.
-                string mount = $"/var/lib/kubelet/plugins/kubernetes.io/csi/*/{await claim.FieldAsync("metadata.name")}/globalmount";
+                string mount = $"/var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/{await claim.FieldAsync("metadata.name")}/mount";
                 await ClusterSettings.ScriptAsync("node.sh", "sh", node.Name, "sh", "-c", $"cd {mount} && fallocate --length 320m large");
             },
             "colo-xfs");
