@@ -9,6 +9,8 @@ namespace Colo.Benchmarks.Experiments;
 /// <summary>Compares a claim, as its pod sees it, with a loop device on a local file. Both are on tmpfs.</summary>
 internal static class InAPod
 {
+    private static readonly int[] OtherDirtyLimitsMib = [8, 128];
+
     public static async Task<IReadOnlyList<SteadyResult>> RunAsync(IReadOnlyList<FioJob> jobs, BenchPlan plan, Action<string> progress)
     {
         if (!Environment.IsPrivilegedProcess)
@@ -30,7 +32,29 @@ internal static class InAPod
             results.AddRange(await SteadyState.RunAsync($"in a pod ({kind})", recipes, Medium.Tmpfs, jobs, plan.Rounds, plan, progress));
         }
 
+        StackRecipe<DeviceStack>[] limits =
+        [
+            new(StackRecipes.Ours, place => BufferedAsync(cluster, StackRecipes.Ours, place, maxDirtyMib: null)),
+            .. OtherDirtyLimitsMib.Select(
+                mib => new StackRecipe<DeviceStack>($"{mib}MiB", place => BufferedAsync(cluster, $"{mib}MiB", place, mib))),
+        ];
+        FioJob[] writes =
+            [new("4k randwrite buffered", "randwrite", 4096, 1), new("1M write buffered", "write", 1 << 20, 1, IsThroughput: true)];
+        results.AddRange(await SteadyState.RunAsync("limit of dirty pages", limits, Medium.Tmpfs, writes, plan.Rounds, plan, progress));
         return results;
+    }
+
+    /// <param name="maxDirtyMib">Null keeps the agent's default.</param>
+    private static async Task<DeviceStack> BufferedAsync(AgentCluster cluster, string name, StackPlace place, int? maxDirtyMib)
+    {
+        DeviceStack stack = await ClaimAsync(cluster, "ext4", place);
+        if (maxDirtyMib is { } mib)
+        {
+            string device = $"$(stat -c %Hd:%Ld $(dirname {stack.Path}))";
+            (await Tool.BashAsync($"echo {mib << 20} >/sys/class/bdi/{device}/max_bytes")).EnsureSuccess();
+        }
+
+        return stack with { Name = name, IsBuffered = true };
     }
 
     /// <summary>Leaves room for a filesystem around fio's file.</summary>
@@ -60,7 +84,9 @@ internal static class InAPod
 
     private sealed record DeviceStack(string Name, string Path, IReadOnlyList<int> ServerPids, Func<Task> StopAsync) : IStack
     {
-        public IReadOnlyList<string> FioTarget => ["--ioengine=libaio", "--direct=1", $"--filename={Path}"];
+        public bool IsBuffered { get; init; }
+
+        public IReadOnlyList<string> FioTarget => ["--ioengine=libaio", IsBuffered ? "--end_fsync=1" : "--direct=1", $"--filename={Path}"];
 
         public ValueTask DisposeAsync() => new(StopAsync());
     }

@@ -101,9 +101,10 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
             world.Violated(new("7 the view is the last checkpoint", $"{machine.Node}, epoch {epoch}: a restart opens the next buffers"));
         }
 
+        // A rebuilt replica counts its epochs from the start, so its resync can have the number of an earlier checkpoint.
         byte[] buffer = new byte[count * Medium.SectorBytes];
         if (!replica.HoldsCheckpoint || !last.TryGetValue(machine.Node, out (long Epoch, int[] Values) checkpoint)
-            || checkpoint.Epoch != epoch
+            || checkpoint.Epoch != epoch || replica.HoldsOlder
             || await replica.SecondaryVmDisk.ReadAsync((long)firstSector * Medium.SectorBytes, buffer) != BlockStatus.Ok
             || replica.Epoch != epoch || world.IsDeadAgent(machine)
             || machine.OpenDisk is { Reverted.Count: > 0, HasFailedFlush: false })
