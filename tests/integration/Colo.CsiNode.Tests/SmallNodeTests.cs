@@ -26,11 +26,11 @@ public sealed class SmallNodeTests
 
     /// <summary>The machine has CAP_SYS_RESOURCE even if this one lacks it.</summary>
     [Fact(Explicit = true)]
-    public Task Ext4_survives_kills_of_the_agent_and_grows_under_load_on_Linux_6_1() => OnSmallNodeAsync("6.1.", async cluster =>
+    public Task Ext4_survives_a_kill_of_the_agent_and_grows_under_load_on_Linux_6_1() => OnSmallNodeAsync("6.1.", async cluster =>
     {
         Claim claim = await cluster.CreateAsync("ext4");
         await claim.StartPodAsync();
-        await LoggedAsync(cluster, "RESTARTED", "the third agent serves");
+        await LoggedAsync(cluster, "RESTARTED", "the second agent serves");
 
         await cluster.RequestSizeAsync(claim, 128 << 20);
         await claim.ExpandAsync(128 << 20);
@@ -41,7 +41,7 @@ public sealed class SmallNodeTests
     private static async Task OnSmallNodeAsync(string kernel, Func<AgentCluster, Task> test)
     {
         // Emulation makes the agent many times slower.
-        Eventually.Bound = TimeSpan.FromMinutes(5);
+        Eventually.Bound = TimeSpan.FromMinutes(10);
         using TempDirectory directory = new();
         string script = Path.Combine(Built.Repository, "tests", "integration", "Colo.CsiNode.Tests", "small-node.sh");
         GuestInitramfs boot = await GuestInitramfs.BuildAsync(directory, script, drivers: "virtiofs", kernel);

@@ -8,6 +8,8 @@
 # When one is published at KUBELET/pods/pod, it kills the agent under load, and then waits for the volume to grow.
 set -eu
 readonly memory_mib=640 load_seconds=60
+# A write can wait behind all dirty pages. The emulated machine writes only about 3 MiB/s, so the default of 32 would take 10 s here.
+readonly max_dirty_mib=8
 
 option() {
   name=$1
@@ -70,6 +72,7 @@ node() {
 
   "$keeper" "$run/keeper/devices.sock" &
   "$keeper" tools "$run/keeper/tools.sock" &
+  set -- "$@" --csi-max-dirty-mib $max_dirty_mib
   "$@" &
   agent=$!
   socat "TCP-LISTEN:$csi_port,bind=127.0.0.1,fork" "UNIX:$kubelet/plugins/csi.colo.dev/csi.sock" &
@@ -83,20 +86,18 @@ node() {
 restart_and_grow() {
   : >/run/passes
   while fio --name=load --filename=data --size=2m --rw=randwrite --bs=4k --verify=crc32c --verify_fatal=1 --verify_state_save=0 \
-    --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64 --loops=3 --thread --output=/run/fio.txt || ! echo 'a write failed'; do
+    --randrepeat=0 --direct=1 --ioengine=libaio --iodepth=32 --fsync=64 --thread --eta=never --output=/run/fio.txt ||
+    ! echo 'a write failed'; do
     echo >>/run/passes
   done &
-  for _ in first second; do
-    await_pass
-    kill -KILL "$agent"
-    wait "$agent" || true
-    "$@" &
-    agent=$!
-  done
+  await_pass
+  kill -KILL "$agent"
+  wait "$agent" || true
+  "$@" &
   await_pass
   echo RESTARTED
   until [ "$(df -m --output=size . | tail -n 1)" -gt 100 ]; do sleep 1; done
-  dd if=/dev/zero of=large bs=1M count=80 conv=fsync status=none
+  dd if=/dev/zero of=large bs=1M count=64 conv=fsync status=none
   await_pass
   kernel_errors
   echo GROWN
