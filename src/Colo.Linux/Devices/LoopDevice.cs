@@ -96,7 +96,7 @@ public readonly record struct LoopDevice(int Number)
         Write("max_ratio", AllPercent);
     }
 
-    /// <summary>The read-only loop devices whose file is this device. Opens no device.</summary>
+    /// <summary>The read-only loop devices whose file is this device. Does not open this device.</summary>
     public IReadOnlyList<LoopDevice> FindReadOnlyViews()
     {
         // The kernel shows "/loop3" instead of "/dev/loop3" after the mount namespace that attached the view has ended.
@@ -105,8 +105,24 @@ public readonly record struct LoopDevice(int Number)
         [
             .. Directory.EnumerateFileSystemEntries("/sys/block", "loop*")
                 .Select(entry => FromPath("/dev/" + System.IO.Path.GetFileName(entry))).OfType<LoopDevice>()
-                .Where(view => view.BackingFile is { } file && names.Contains(file, StringComparer.Ordinal) && view.IsReadOnly),
+                .Where(view => view.BackingFile is { } file && names.Contains(file, StringComparer.Ordinal) && view.IsReadOnly)
+                .Where(IsFileOf),
         ];
+    }
+
+    /// <summary>The name proves nothing, because any reader of a view can replace its file by one that has the same name.</summary>
+    private unsafe bool IsFileOf(LoopDevice view)
+    {
+        // struct loop_info64 has 29 words. The third is the device number of the file, or 0 for a regular file.
+        ulong* status = stackalloc ulong[29];
+        using SafeFileHandle opened = Open(view.Path, Constants.O_RDONLY);
+        if (Libc.Ioctl(opened, Constants.LOOP_GET_STATUS64, status) < 0)
+        {
+            return Marshal.GetLastPInvokeError() == Errno.ENXIO ? false : throw Errno.LastError($"{view.Path}: its file is unknown");
+        }
+
+        (ulong major, ulong minor) = ((status[2] >> 8) & 0xfff, (status[2] & 0xff) | ((status[2] >> 12) & 0xfff00));
+        return ReadAttribute("dev") == string.Create(CultureInfo.InvariantCulture, $"{major}:{minor}");
     }
 
     private void LimitDirtyPages(long bytes)
@@ -137,9 +153,9 @@ public readonly record struct LoopDevice(int Number)
     private void Write(string setting, long value) =>
         File.WriteAllText($"{WritebackSettings}/{setting}", value.ToString(CultureInfo.InvariantCulture));
 
-    private static SafeFileHandle Open(string path)
+    private static SafeFileHandle Open(string path, int access = Constants.O_RDWR)
     {
-        int fd = Libc.Open(path, Constants.O_RDWR | Constants.O_CLOEXEC, 0);
+        int fd = Libc.Open(path, access | Constants.O_CLOEXEC, 0);
         return fd >= 0 ? new SafeFileHandle(fd, ownsHandle: true) : throw Errno.LastError(path);
     }
 }

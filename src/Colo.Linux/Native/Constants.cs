@@ -75,6 +75,7 @@ internal static class Constants
     public const nuint FUSE_DEV_IOC_CLONE = 0x8004e500;
 
     public const nuint LOOP_CLR_FD = 0x4c01;
+    public const nuint LOOP_GET_STATUS64 = 0x4c05;
     public const nuint LOOP_CONFIGURE = 0x4c0a;
     public const nuint LOOP_CTL_GET_FREE = 0x4c82;
     public const uint LO_FLAGS_DIRECT_IO = 16;

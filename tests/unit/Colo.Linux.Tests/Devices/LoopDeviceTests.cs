@@ -41,6 +41,29 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_device_on_a_file_that_has_its_name_is_not_its_view()
+    {
+        // The kernel shows the file as "/loopN" when its mount namespace has ended.
+        string file = $"{directory.Path}/loop{device.Number}";
+        string attach = $"mount -t tmpfs forged {directory.Path} && truncate -s 1M {file} && losetup --find --show --read-only {file}";
+        LoopDevice forged = await AttachAsync("unshare", "--mount", "sh", "-c", attach);
+        LoopDevice view = await AttachAsync("losetup", "--find", "--show", "--read-only", device.Path);
+        try
+        {
+            forged.BackingFile.ShouldBe($"/loop{device.Number}");
+            device.FindReadOnlyViews().ShouldBe([view]);
+        }
+        finally
+        {
+            forged.Detach();
+            view.Detach();
+        }
+
+        static async Task<LoopDevice> AttachAsync(string program, params string[] arguments) =>
+            LoopDevice.FromPath((await Tool.RunAsync(program, arguments)).EnsureSuccess().Trim())!.Value;
+    }
+
+    [Fact]
     public async Task Its_content_is_the_file_in_the_blocks_that_were_asked_for()
     {
         device.BackingFile.ShouldBe(Image);
