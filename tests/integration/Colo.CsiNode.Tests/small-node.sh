@@ -112,14 +112,15 @@ await_pass() {
 
 kernel_errors() { dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' || true; }
 
-# Two programs dirty the page cache, and a third takes all available memory again and again. fio measures direct writes meanwhile.
+# Two programs dirty the page cache, and a third takes more than the available memory again and again.
+# fio measures direct writes meanwhile.
 starve() {
   dd if=/dev/zero of=probe bs=1M count=4 conv=fsync status=none
   for file in first second; do
     timeout $load_seconds sh -c "while dd if=/dev/zero of=$file bs=1M count=400 status=none; do :; done; echo 'a write failed'" &
   done
   timeout $load_seconds choom -n 1000 -- sh -c 'while :; do
-    dd if=/dev/zero of=/dev/null count=8 status=none bs="$(awk "/MemAvailable/ { print \$2 }" /proc/meminfo)K"; done' &
+    dd if=/dev/zero of=/dev/null count=8 status=none bs="$(awk "/MemAvailable/ { print \$2 + 16384 }" /proc/meminfo)K"; done' &
   fio --name=probe --filename=probe --rw=randwrite --direct=1 --thinktime=50ms --time_based --runtime=$load_seconds --thread \
     --output-format=json >/run/fio.json
   sync .
