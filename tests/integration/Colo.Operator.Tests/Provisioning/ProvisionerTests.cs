@@ -374,7 +374,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await BoundAsync();
         await cluster.StopOperatorAsync();
         await RequestAsync("64Mi");
-        await CrashAfterAsync($"PATCH {Claim}");
+        await CrashAfterAsync($"PATCH {Claim}/status");
         (await ReadVolumeAsync()).Spec.Size.ToString().ShouldBe("16Mi", "the claim is charged before the volume grows");
         await ResizeIsAsync("Resizing", "ControllerResizeInProgress", "64Mi");
 
