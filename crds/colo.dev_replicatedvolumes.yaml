@@ -67,7 +67,7 @@ spec:
       priority: 1
     schema:
       openAPIV3Schema:
-        description: A disk of a virtual machine that is kept on two nodes, so that it survives the loss of one.
+        description: A disk of a pod or virtual machine that is kept on two nodes, so that it survives the loss of one.
         type: object
         required:
         - spec
@@ -371,7 +371,7 @@ spec:
                 - InSync
                 - Stale
               recordRevision:
-                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized, consumers and the fields whose names start with \"record\". It increases with each change of the record."
+                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
               recordRollbackTerm:
