@@ -61,8 +61,9 @@ public sealed class StorageCluster : IAsyncLifetime
         Task died = (await ReplaceOperatorAsync(withSocket, IsIt)).Mortality.Died;
         return () => Eventually.TrueAsync(() => died.IsCompleted, $"the operator sends {write}");
 
-        bool IsIt(string sent) =>
-            sent.StartsWith(write, StringComparison.Ordinal) && !sent.StartsWith(write + "/status", StringComparison.Ordinal);
+        // The operator writes the status of a volume at any time, so that write does not count.
+        bool IsIt(string sent) => sent.StartsWith(write, StringComparison.Ordinal)
+            && !(sent.Contains(VolumesPath, StringComparison.Ordinal) && sent.StartsWith(write + "/status", StringComparison.Ordinal));
     }
 
     public async Task StopOperatorAsync()
