@@ -30,7 +30,7 @@ public abstract class InstallTests(CrdFixture crd)
     }
 
     [Theory]
-    [InlineData("rvol", "A disk of a virtual machine that is kept on two nodes")]
+    [InlineData("rvol", "A disk of a pod or virtual machine that is kept on two nodes")]
     [InlineData("rvol.spec", "cannot be set below the size of the disk")]
     [InlineData("rvol.spec.size", "a multiple of 4Ki")]
     [InlineData("rvol.spec.failover.heartbeatTimeout", "before a failover starts. This field must be from 500ms to 5m")]
