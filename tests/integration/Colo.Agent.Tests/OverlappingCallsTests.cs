@@ -10,26 +10,22 @@ public sealed class OverlappingCallsTests
     [Fact]
     public async Task A_replica_that_is_prepared_while_its_release_is_under_way_is_served_and_reported()
     {
-        await using AgentPair pair = await StartAsync();
+        await using AgentPair pair = await StartAsync("--peer-timeout", "5m", "--shutdown-timeout", "5m");
         string uid = await pair.CreateAsync("overlap");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x21, "0", "64k");
 
-        // Only a disk with a connected guest is flushed at its release.
-        await using RunningTool guest =
-            RunningTool.Start("qemu-io", ["-r", "-f", "raw", "-c", "read 0 4k", "-c", "sleep 600000", pair.A.GuestUri(uid)]);
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Io.Read.Requests > 0, "a guest is connected");
-
-        // The record cannot be changed, so the last flush of the release waits when the secondary is lost.
-        string record = new VolumeRecordFile(pair.ArbiterDirectory, uid).Path;
-        string good = await File.ReadAllTextAsync(record);
-        await File.WriteAllTextAsync(record, "unreadable");
-        await pair.B.KillAsync();
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "the primary holds");
+        // The release waits for a write, and the write waits for the frozen secondary.
+        await pair.B.SignalAsync("STOP");
+        Task<ToolResult> write = Guest.IoAsync(pair.A.GuestUri(uid), "write -P 0x22 64k 4k");
+        await Eventually.TrueAsync(
+            async () => (await Tool.RunAsync("od", "-An", "-tx1", "-j64K", "-N1", pair.A.DiskPath(uid))).Output.Trim() == "22",
+            "the primary has begun the write");
         Task<ReleaseReply> release = pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) }).ResponseAsync;
         await Eventually.TrueAsync(() => !File.Exists(pair.A.GuestSocket(uid)), "the release has begun");
         Task<PrepareReply> prepare = pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)).ResponseAsync;
         release.IsCompleted.ShouldBeFalse();
-        await File.WriteAllTextAsync(record, good);
+        await pair.B.SignalAsync("CONT");
+        await write;
         await release;
         await prepare;
 

@@ -33,6 +33,7 @@ internal static class VolumeObjects
         return observer is null ? new(configuration) : new(configuration, observer);
     }
 
+    /// <summary>Its timeout only ends a test that hangs. On a busy machine a response can take many seconds.</summary>
     public static VolumeRecordObject Store(IKubernetes client, string @namespace, string name, string uid) =>
-        new(client, @namespace, name, uid) { RequestTimeout = TimeSpan.FromSeconds(2) };
+        new(client, @namespace, name, uid) { RequestTimeout = TimeSpan.FromMinutes(1) };
 }

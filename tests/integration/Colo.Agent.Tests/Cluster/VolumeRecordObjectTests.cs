@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Testing.Kube;
@@ -237,9 +236,8 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
         VolumeRecord current = (await there.TryCreateAsync(new(id, 1, "a", "b", SecondaryState.InSync), None)).Current!;
 
         await own.FreezeAsync();
-        long start = Stopwatch.GetTimestamp();
-        await Should.ThrowAsync<IOException>(() => there.ReadAsync(None));
-        Stopwatch.GetElapsedTime(start).ShouldBeLessThan(TimeSpan.FromSeconds(30));
+        VolumeRecordObject impatient = new(patient, "default", Name, id) { RequestTimeout = TimeSpan.FromMilliseconds(200) };
+        (await Should.ThrowAsync<IOException>(() => impatient.ReadAsync(None))).Message.ShouldContain("does not answer within");
         await own.ThawAsync();
         (await there.ReadAsync(None)).ShouldBe(current);
 
