@@ -10,15 +10,16 @@ namespace Colo.Agent.Tests;
 /// </summary>
 internal sealed class DelayingRelay : IAsyncDisposable
 {
-    private readonly TcpListener listener = new(IPAddress.Loopback, 0);
+    private readonly TcpListener listener;
     private readonly IPEndPoint server;
     private readonly CancellationTokenSource stop = new();
     private readonly ConcurrentBag<Connection> connections = [];
     private readonly Task accepting;
 
-    public DelayingRelay(string server)
+    public DelayingRelay(string server, int port = 0)
     {
         this.server = IPEndPoint.Parse(server);
+        listener = new(IPAddress.Loopback, port);
         listener.Start();
         accepting = AcceptAsync();
     }

@@ -170,6 +170,25 @@ public class FailedFlushTests
     }
 
     [Fact]
+    public async Task A_guest_sees_no_error_of_the_primarys_disk_if_a_failover_follows()
+    {
+        int portOfB = LoopbackPort.FindFree();
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--peer-address", $"b=127.0.0.1:{portOfB}");
+        await using DelayingRelay toB = new(pair.B.ReplicationAddress, portOfB);
+        string uid = await pair.CreateAsync("cured");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await pair.DiskOfA!.FailFlushesAsync();
+
+        Task<BlockStatus> flush = guest.FlushAsync().BoundedAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Fault.Contains("a flush failed"), "the flush has failed");
+        await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true });
+
+        (await flush).ShouldBe(BlockStatus.Ok);
+        await guest.ShouldHoldAsync(0x11);
+    }
+
+    [Fact]
     public async Task A_promotion_that_loses_its_checkpoint_at_the_last_flush_can_still_serve_the_latest_write()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

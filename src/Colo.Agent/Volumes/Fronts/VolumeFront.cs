@@ -15,14 +15,6 @@ internal sealed partial class VolumeFront : IVolumeFront
     /// <summary>The largest payload of NBD. A local primary has the same limit, so that a switchover changes nothing.</summary>
     private const int MaxPayloadBytes = 32 << 20;
 
-    /// <summary>
-    /// How long a disk error is held back while a failover may cure it. A primary reports a disk that rejects writes after 10 seconds.
-    /// </summary>
-    private static readonly TimeSpan CureTimeout = TimeSpan.FromSeconds(30);
-
-    /// <summary>After a vain wait, errors pass at once until there was none for this long. Otherwise each one would wait again.</summary>
-    private static readonly TimeSpan ErrorMemory = TimeSpan.FromMinutes(1);
-
     private readonly FrontSpec spec;
     private readonly FrontRecord records;
     private readonly FrontNode node;
@@ -31,6 +23,7 @@ internal sealed partial class VolumeFront : IVolumeFront
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
 
     private readonly RequestAges ages = new();
+    private readonly DiskErrorHold errors;
     private volatile PrimaryLink? link;
 
     /// <summary>Completes when there is a new link, or the front has ended.</summary>
@@ -42,10 +35,12 @@ internal sealed partial class VolumeFront : IVolumeFront
     /// <summary>The number of completed changes that need a flush, and how many of them a flush has covered.</summary>
     private long changes;
     private long flushedChanges;
-    private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? diskError;
 
-    private VolumeFront(FrontSpec spec, FrontRecord records, FrontNode node) =>
+    private VolumeFront(FrontSpec spec, FrontRecord records, FrontNode node)
+    {
         (this.spec, this.records, this.node, lengthBytes) = (spec, records, node, spec.LengthBytes);
+        errors = new(MayFailOverAsync, node.Time);
+    }
 
     /// <summary>The front fails every request with this status.</summary>
     private sealed record Ending(BlockStatus Status, string Reason);
@@ -137,7 +132,7 @@ internal sealed partial class VolumeFront : IVolumeFront
                 }
 
                 // An answer counts only while its link lasts. So every acknowledged change is counted before the next link is checked.
-                if (!current.HasEnded && (status is not (BlockStatus.IoError or BlockStatus.NoSpace) || !await IsCuredAsync(current)))
+                if (!current.HasEnded && (!DiskErrorHold.Holds(status) || !await errors.IsCuredAsync(current)))
                 {
                     return status;
                 }
@@ -191,33 +186,10 @@ internal sealed partial class VolumeFront : IVolumeFront
         }
     }
 
-    /// <summary>
-    /// Holds a disk error back while the secondary can take over. Returns true if the link ended in time, so that the request is repeated.
-    /// It is never repeated on the same link, because a second flush can succeed although the first one lost data.
-    /// </summary>
-    private Task<bool> IsCuredAsync(PrimaryLink failing)
-    {
-        lock (guard)
-        {
-            Task<bool> isCured = diskError is { } known && known.Link == failing
-                && node.Time.GetElapsedTime(known.LastErrorAt) < ErrorMemory
-                ? known.IsCured
-                : WaitForCureAsync(failing);
-            diskError = (failing, isCured, node.Time.GetTimestamp());
-            return isCured;
-        }
-    }
-
     /// <summary>The held request counts as stalled, so the record is being read.</summary>
-    private async Task<bool> WaitForCureAsync(PrimaryLink failing)
+    private async Task<bool> MayFailOverAsync()
     {
-        Task timeout = Task.Delay(CureTimeout, node.Time);
-        do
-        {
-            await Task.WhenAny(failing.Ended, timeout, Volatile.Read(ref recordRead).Task);
-        }
-        while (!failing.HasEnded && !timeout.IsCompleted && record is { SecondaryState: SecondaryState.InSync });
-
-        return failing.HasEnded;
+        await Volatile.Read(ref recordRead).Task;
+        return record is { SecondaryState: SecondaryState.InSync };
     }
 }

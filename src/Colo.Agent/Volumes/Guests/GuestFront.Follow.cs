@@ -21,6 +21,7 @@ internal sealed partial class GuestFront
     {
         (this.endpoint, this.client, this.id, ticket) = (endpoint, client, id, first.Link.Cache.Ticket.GetValueOrDefault());
         (current, wanted, hadRemoteLink) = (first, first.Primary, IsRemote(first));
+        errors = new(MayFailOverAsync, Node.Time);
     }
 
     private GuestNode Node => endpoint.Node;
@@ -181,6 +182,14 @@ internal sealed partial class GuestFront
                 await ReadRecordAsync(token);
             }
         }
+    }
+
+    /// <summary>A higher term counts too, because the link may not have ended yet.</summary>
+    private async Task<bool> MayFailOverAsync()
+    {
+        await Task.Delay(VolumeFront.PollInterval, Node.Time);
+        return (await endpoint.ReadRecordAsync()).Record is not { } record
+            || record.SecondaryState == SecondaryState.InSync || record.Term > current.Primary.Term;
     }
 
     /// <summary>No answer, or a record of an older term, changes nothing, because waiting is always safe.</summary>

@@ -16,6 +16,7 @@ internal sealed partial class GuestFront : IClientDevice
     private readonly GuestEndpoint endpoint;
     private readonly INbdClientConnection client;
     private readonly RequestAges ages = new();
+    private readonly DiskErrorHold errors;
     private readonly SemaphoreSlim preparing = new(1);
     private readonly Lock guard = new();
     private readonly Stack<PendingCall> idle = new();
@@ -107,6 +108,11 @@ internal sealed partial class GuestFront : IClientDevice
         ages.End(attempt.Age);
         if (attempt.Link.Finish(attempt.Request, status, attempt.Start) && (status != BlockStatus.Ok || TryCount(attempt)))
         {
+            if (DiskErrorHold.Holds(status) && endpoint.Follows)
+            {
+                return HoldAsync(attempt.Request, attempt.Link, status);
+            }
+
             // A discard is a hint. The disk of the next primary may lack it.
             return new(status == BlockStatus.NotSupported && attempt.Request.Operation == NbdOperation.Trim ? BlockStatus.Ok : status);
         }
@@ -114,6 +120,16 @@ internal sealed partial class GuestFront : IClientDevice
         attempt.Link.End("it no longer serves the volume");
         attempt.Request.Extents?.Clear();
         return SendWhenPreparedAsync(attempt.Request);
+    }
+
+    /// <summary>Only another node can cure the error. A primary reports a lost write once, so a second flush would succeed there.</summary>
+    private async ValueTask<BlockStatus> HoldAsync(FrontRequest request, PrimaryLink failing, BlockStatus error)
+    {
+        int age = ages.Begin();
+        bool isCured = await errors.IsCuredAsync(failing) && (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node;
+        ages.End(age);
+        request.Extents?.Clear();
+        return isCured ? await SendWhenPreparedAsync(request) : error;
     }
 
     /// <summary>False if a change must be repeated, because the next link may have been checked before the change was counted.</summary>

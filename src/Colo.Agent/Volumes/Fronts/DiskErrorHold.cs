@@ -1,0 +1,49 @@
+using Colo.Blocks;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Holds back the errors of a primary's disk while a failover may cure them. Thread-safe.</summary>
+/// <param name="mayFailOverAsync">Waits for the next read of the record. False if no secondary can take over. Must not throw.</param>
+internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvider time)
+{
+    /// <summary>How long an error is held back. A primary reports a disk that rejects writes after 10 seconds.</summary>
+    private static readonly TimeSpan CureTimeout = TimeSpan.FromSeconds(30);
+
+    /// <summary>After a vain wait, errors pass at once until there was none for this long. Otherwise each one would wait again.</summary>
+    private static readonly TimeSpan ErrorMemory = TimeSpan.FromMinutes(1);
+
+    private readonly Lock guard = new();
+    private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? last;
+
+    public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
+
+    /// <summary>
+    /// Returns true if the link ended in time, so that the request is repeated. It is never repeated on the same link, because a second
+    /// flush can succeed although the first one lost data.
+    /// </summary>
+    public Task<bool> IsCuredAsync(PrimaryLink failing)
+    {
+        lock (guard)
+        {
+            Task<bool> isCured = last is { } known && known.Link == failing && time.GetElapsedTime(known.LastErrorAt) < ErrorMemory
+                ? known.IsCured
+                : WaitForCureAsync(failing);
+            last = (failing, isCured, time.GetTimestamp());
+            return isCured;
+        }
+    }
+
+    private async Task<bool> WaitForCureAsync(PrimaryLink failing)
+    {
+        Task timeout = Task.Delay(CureTimeout, time);
+        Task<bool> mayFailOver;
+        do
+        {
+            mayFailOver = mayFailOverAsync();
+            await Task.WhenAny(failing.Ended, timeout, mayFailOver);
+        }
+        while (!failing.HasEnded && !timeout.IsCompleted && await mayFailOver);
+
+        return failing.HasEnded;
+    }
+}
