@@ -68,8 +68,8 @@ public sealed class AtomicFile
     public bool Exists => ReadBytes() is not null;
 
     /// <param name="syncName">If false, the directory is not synced, so a power cut may restore the previous content.</param>
-    /// <exception cref="StateFileException">The existing file is unreadable and was left unchanged, or the write failed. After a failed
-    /// write the file has the old or the new content.</exception>
+    /// <exception cref="StateFileException">The write failed, and the file has the old or the new content. Or the file is unreadable and
+    /// was left unchanged, because this object has never read or written it.</exception>
     public long Write(ReadOnlySpan<byte> content, bool syncName = true)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(content.Length, MaxContentBytes, nameof(content));
@@ -187,14 +187,14 @@ public sealed class AtomicFile
         return new AtomicFileContent(1, content, 1);
     }
 
-    /// <summary>Null after an I/O error in a file whose content this object knows. Replacing that file destroys nothing.</summary>
+    /// <summary>Null if the file is damaged or unreadable, but this object knows its content. Replacing it destroys nothing.</summary>
     private long? StoredSequence()
     {
         try
         {
             return ReadLocked(0)?.Sequence ?? 0;
         }
-        catch (StateFileException e) when (e.Error == StateFileError.Io && slotBytes > 0 && highestSeen > 0)
+        catch (StateFileException) when (highestSeen > 0)
         {
             return null;
         }
