@@ -18,7 +18,7 @@ internal sealed class ServerHandshake
     private readonly OptionChannel channel;
     private readonly ExportLookup exports;
     private readonly MetaContextOptions metaContexts;
-    private readonly Func<NbdExport, NbdPeer, EnterResult> enter;
+    private readonly Func<NbdExport, string, NbdPeer, EnterResult> enter;
     private bool noZeroes;
 
     public ServerHandshake(
@@ -27,7 +27,7 @@ internal sealed class ServerHandshake
         NbdServerTls? tls,
         INbdExportProvider provider,
         HandshakeLog log,
-        Func<NbdExport, NbdPeer, EnterResult> enter,
+        Func<NbdExport, string, NbdPeer, EnterResult> enter,
         CancellationToken token)
     {
         this.tls = tls;
@@ -255,7 +255,7 @@ internal sealed class ServerHandshake
         InfoReplies.RequireBlockSizeKnown(export, request);
         if (option == NbdOption.Go)
         {
-            Enter(export);
+            Enter(export, request.Name);
         }
 
         channel.Reply(option, NbdOptionReply.Info, InfoReplies.Export(export, Format));
@@ -283,7 +283,7 @@ internal sealed class ServerHandshake
 
         string name = new OptionPayload(data).ReadRemainingString();
         NbdExport export = exports.Find(name);
-        Enter(export);
+        Enter(export, name);
         Span<byte> answer = stackalloc byte[10 + ExportNameZeroes];
         answer.Clear();
         BinaryPrimitives.WriteUInt64BigEndian(answer, (ulong)export.Device.LengthBytes);
@@ -296,9 +296,9 @@ internal sealed class ServerHandshake
     /// Registers the connection. This must be the last check before the reply. After the reply, closing the export could miss this
     /// connection, and a former primary could still write.
     /// </summary>
-    private void Enter(NbdExport export)
+    private void Enter(NbdExport export, string name)
     {
-        switch (enter(export, Peer))
+        switch (enter(export, name, Peer))
         {
             case EnterResult.Closed:
                 throw ExportLookup.Closed(export);

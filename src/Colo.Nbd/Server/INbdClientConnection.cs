@@ -3,6 +3,9 @@ namespace Colo.Nbd.Server;
 /// <summary>The connection of one client, as the device that serves it sees it. See <see cref="NbdExport.Open"/>.</summary>
 public interface INbdClientConnection
 {
+    /// <summary>The name that the client asked for. A provider may find one export under several names.</summary>
+    string ExportName { get; }
+
     /// <summary>
     /// True if the client was alive at some time after this call. Call it only while a request is pending. Over TCP it sends a byte of
     /// the next reply, so it returns false if it is repeated more than twice without a reply in between.

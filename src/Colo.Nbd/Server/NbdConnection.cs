@@ -63,6 +63,8 @@ internal sealed class NbdConnection : INbdClientConnection
 
     public NbdConnectionInfo? Info { get; private set; }
 
+    public string ExportName { get; private set; } = "";
+
     public long Entry { get; set; }
 
     /// <summary>The device may be executing requests of this connection. Guarded by the export's lock.</summary>
@@ -248,7 +250,7 @@ internal sealed class NbdConnection : INbdClientConnection
     }
 
     /// <summary>After this call, <see cref="NbdExport.DisconnectAllAsync"/> closes this connection and waits for it.</summary>
-    private EnterResult TryEnter(NbdExport export, NbdPeer peer)
+    private EnterResult TryEnter(NbdExport export, string name, NbdPeer peer)
     {
         if (draining || aborting.IsCancellationRequested)
         {
@@ -262,7 +264,7 @@ internal sealed class NbdConnection : INbdClientConnection
             return EnterResult.Full;
         }
 
-        Peer = peer;
+        (Peer, ExportName) = (peer, name);
         Info = new NbdConnectionInfo(Id, peer, time.GetUtcNow());
         Export = export;
         EnterResult result = export.TryAdd(this, maxCount);
