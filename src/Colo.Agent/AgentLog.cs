@@ -86,8 +86,8 @@ internal static partial class AgentLog
     [LoggerMessage(1472, LogLevel.Error, "volume {Volume}: all requests of a guest fail from now on, because {Reason}. Restart the guest")]
     public static partial void GuestFailed(this ILogger log, string volume, string reason);
 
-    [LoggerMessage(1473, LogLevel.Warning, "volume {Volume}: a replaced guest may resume after a restart of this agent: {Reason}")]
-    public static partial void GuestWritersNotKept(this ILogger log, string volume, string reason);
+    [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check that this secondary could take over did not run")]
+    public static partial void SelfCheckSkipped(this ILogger log, string volume, Exception error);
 
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);

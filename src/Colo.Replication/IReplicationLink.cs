@@ -37,6 +37,9 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Returns when the secondary has stored the announcement, or throws. Not called if the secondary keeps no lineage.</summary>
     ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) => ValueTask.CompletedTask;
 
+    /// <summary>Like <see cref="AnnounceAsync"/>, for a later change of the guests' history. An older agent ignores it.</summary>
+    ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) => ValueTask.CompletedTask;
+
     /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 

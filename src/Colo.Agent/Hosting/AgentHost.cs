@@ -122,6 +122,7 @@ public static class AgentHost
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());
+        builder.Services.AddHostedService<SelfChecks>();
     }
 
     /// <summary>These services start before the agent reports its status, so that the first report lists the resumed fronts.</summary>

@@ -70,12 +70,7 @@ public sealed class AgentEnvironment(
     public async Task<IGuestExport> ServePrimaryAsync(ServedPrimary primary)
     {
         await guests.OpenAsync(primary.Spec);
-        ConsumerGate gate = new(primary, primary.Replica, NodeName, time)
-        {
-            AdmitsGuestsOfAllNodes = options.ServesAllVolumes,
-            Writers = GuestWriters.Open(
-                primary.Directory, primary.Spec.Term, time, reason => guests.Log.GuestWritersNotKept(primary.Spec.Uid, reason)),
-        };
+        ConsumerGate gate = new(primary, primary.Replica, NodeName, time) { AdmitsGuestsOfAllNodes = options.ServesAllVolumes };
         FillablePrimary fills = fillable.Add(primary, gate, primary.Directory);
         consumers.Add(gate);
         return new PrimaryExport(gate, consumers, guests, time) { Fills = fills };

@@ -303,7 +303,7 @@ public sealed class ReplicaRegistry(
         }
     }
 
-    private IReadOnlyList<Replica> Replicas()
+    internal IReadOnlyList<Replica> Replicas()
     {
         lock (guard)
         {

@@ -14,7 +14,7 @@ internal static class ReportDiff
         || !Equals(before.Endpoints, now.Endpoints) || before.RecordRevision != now.RecordRevision || before.SizeBytes != now.SizeBytes
         || before.SettingsHash != now.SettingsHash || (before.Resync is null) != (now.Resync is null)
         || before.Opening != now.Opening || before.Verify?.Id != now.Verify?.Id || before.Verify?.State != now.Verify?.State
-        || before.FillState != now.FillState || before.Fill?.Step != now.Fill?.Step
+        || before.DroppedOlder != now.DroppedOlder || before.FillState != now.FillState || before.Fill?.Step != now.Fill?.Step
         || (before.Verify?.DifferentBytes > 0) != (now.Verify?.DifferentBytes > 0);
 
     public static bool Differs(NodeStatus before, NodeStatus now) =>

@@ -4,8 +4,10 @@ namespace Colo.Control;
 
 internal static class RequestResults
 {
+    private const string ByRollback = ", but a failover came before this request, and may have discarded acknowledged writes";
+
     public static IReadOnlyList<SettledRequest> Evaluate(string name, VolumePlan plan, VolumeInput input) =>
-        [.. new[] { Switchover(plan), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }
+        [.. new[] { Switchover(plan, input), Failover(plan, input), Checkpoint(name, plan, input), Resync(plan), Verify(name, plan, input) }
             .OfType<SettledRequest>()];
 
     public static SettledRequest? Evaluate(VolumePlan plan, VolumeAction action, ActionOutcome outcome) => (plan.State, action) switch
@@ -31,8 +33,10 @@ internal static class RequestResults
         _ => null,
     };
 
-    private static SettledRequest? Switchover(VolumePlan plan) => plan switch
+    private static SettledRequest? Switchover(VolumePlan plan, VolumeInput input) => plan switch
     {
+        { Switchover: { Step: SwitchoverStep.Done } done } when input.Record is { } record && record.RollbackTerm == record.Term =>
+            new(RequestVerb.Switchover, false, done.Reason + ByRollback),
         { Switchover: { Step: SwitchoverStep.Done } done } => new(RequestVerb.Switchover, true, done.Reason),
         { Switchover: { Step: SwitchoverStep.NotReady } notReady, State: not VolumeState.TakingOver } =>
             new(RequestVerb.Switchover, false, notReady.Reason),
@@ -61,9 +65,16 @@ internal static class RequestResults
             return new(RequestVerb.Failover, false, refused.Reason);
         }
 
-        return record.Term > request.OfTerm && input.Replica(record.Primary) is { Serves: true } primary && primary.IsPrimaryOf(record.Term)
-            ? new(RequestVerb.Failover, true, $"{record.Primary} serves under term {record.Term}{Risk(request, input, record)}")
-            : null;
+        if (record.Term <= request.OfTerm
+            || input.Replica(record.Primary) is not { Serves: true } primary || !primary.IsPrimaryOf(record.Term))
+        {
+            return null;
+        }
+
+        string serves = $"{record.Primary} serves under term {record.Term}";
+        return request is { RecoveryPoint: RecoveryPoint.LatestWrite, AcceptDataLoss: false } && record.RollbackTerm > request.OfTerm
+            ? new(RequestVerb.Failover, false, serves + ByRollback)
+            : new(RequestVerb.Failover, true, serves + Risk(request, input, record));
     }
 
     private static string Risk(FailoverRequest request, VolumeInput input, VolumeRecord record) =>

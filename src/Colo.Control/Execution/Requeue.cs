@@ -55,7 +55,7 @@ internal static class Requeue
             return rest;
         }
 
-        if (CheckpointSchedule.IsFirst(primary, input.Replica(record.Secondary)))
+        if (input.Replica(record.Secondary) is { LacksCheckpoint: true })
         {
             return CheckpointSchedule.ShortestGap;
         }

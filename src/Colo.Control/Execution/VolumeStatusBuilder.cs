@@ -4,6 +4,9 @@ namespace Colo.Control;
 
 public static class VolumeStatusBuilder
 {
+    /// <summary>The name of an entry in status.errors.</summary>
+    public const string OlderContentDropped = "OlderContentDropped";
+
     public static ReplicatedVolumeStatus Build(VolumePlan plan, VolumeInput input, VolumeObservation seen, string? guestSocket)
     {
         VolumeRecord? record = input.Record;
@@ -124,7 +127,8 @@ public static class VolumeStatusBuilder
 
     private static CheckpointStatus Checkpoint(VolumeStatus primary, VolumeStatus? secondary) => new()
     {
-        Sequence = primary.CheckpointSequence,
+        // A primary that was reopened counts its own checkpoints from 0, but continues the epochs.
+        Sequence = Math.Max(primary.CheckpointSequence, primary.Epoch - 1),
         LastTime = primary.WithoutCheckpoints ? null : primary.LastCheckpoint?.ToDateTimeOffset(),
         LastPause = primary.LastPause is { } pause ? new Duration(pause.ToTimeSpan()) : null,
         BufferedBytes = new(Math.Max(primary.BufferedBytes, secondary?.BufferedBytes ?? 0)),
@@ -157,6 +161,16 @@ public static class VolumeStatusBuilder
                 Node = node,
                 Name = "Suspended",
                 Message = "acknowledgements of writes are held: " + status.SuspendedReason,
+            };
+        }
+
+        if (status.DroppedOlder)
+        {
+            yield return new VolumeError
+            {
+                Node = node,
+                Name = OlderContentDropped,
+                Message = $"{node} could not keep its content from before the resync. It cannot take over until the resync has ended",
             };
         }
 

@@ -18,9 +18,10 @@ public static class CheckpointSchedule
             return "requested";
         }
 
-        if (interval is not null && IsFirst(primary, secondary) && primary.SinceCheckpoint >= ShortestGap)
+        // Only the secondary knows whether there is a checkpoint. It keeps one through a growth or a restart of the primary.
+        if (interval is not null && secondary.LacksCheckpoint && primary.SinceCheckpoint >= ShortestGap)
         {
-            return secondary.LacksCheckpoint ? $"{secondary.Node} holds none" : "the first of this term";
+            return $"{secondary.Node} holds none";
         }
 
         if (interval is null && secondary is { KeepsCheckpoint: false, HoldsCheckpoint: true } && primary.SinceCheckpoint >= ShortestGap)
@@ -40,11 +41,4 @@ public static class CheckpointSchedule
             ? $"{primary.SinceCheckpoint.TotalSeconds:0} s since the last one"
             : null;
     }
-
-    /// <summary>
-    /// True if the next checkpoint must not wait for the interval: this term has had none, or the secondary has none. A secondary has none
-    /// after it enables checkpoints, or loses or discards its buffers.
-    /// </summary>
-    public static bool IsFirst(ObservedReplica primary, ObservedReplica? secondary) =>
-        primary.Checkpoints == 0 || secondary is { LacksCheckpoint: true };
 }

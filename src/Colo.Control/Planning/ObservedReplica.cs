@@ -116,9 +116,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long BufferLimitBytes { get; init; }
 
-    /// <summary>Primary: checkpoints completed under this term. Before the first, a resynced secondary has no older state.</summary>
-    public long Checkpoints { get; init; }
-
     public bool CheckpointWanted { get; init; }
 
     public TimeSpan SinceCheckpoint { get; init; }
@@ -173,7 +170,6 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         ResyncObstacle = status.Resync?.Obstacle ?? "",
         BufferedBytes = status.BufferedBytes,
         BufferLimitBytes = status.BufferLimitBytes,
-        Checkpoints = status.CheckpointSequence,
         CheckpointWanted = status.CheckpointWanted,
         MayMissWrites = status.MayMissWrites,
         Fill = status.FillState,

@@ -175,7 +175,11 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     {
         bool staysFaulted =
             Secondary is { State: ReplicaState.Faulted, PoolFailingFor: null } && Replacement.StaysUnfilled(input, Primary, Secondary);
-        if ((input.Intent.Resync ?? (staysFaulted ? record.Secondary : null)) is not { } node || State == VolumeState.Committing)
+
+        // The volume was placed again, and this node had just created the first primary. It cannot change its role within the term.
+        bool isAbandoned = record.Term == 1 && Secondary is { State: ReplicaState.Fenced } && Secondary.IsPrimaryOf(record.Term);
+        if ((input.Intent.Resync ?? (staysFaulted || isAbandoned ? record.Secondary : null)) is not { } node
+            || State == VolumeState.Committing)
         {
             return this;
         }

@@ -77,6 +77,7 @@ public static class VolumePlanner
         {
             VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
             VolumeState.TakingOver => TakeOver(input, secondary, diagnosis),
+            VolumeState.PrimaryLost when WasNeverServed(input, record, secondary) => PlaceAgain(input, record, diagnosis),
             VolumeState.PrimaryLost => PrimaryLost(input, diagnosis),
             VolumeState.PrimarySuspect => Wait(
                 state, diagnosis.Verdict.Reason, diagnosis.Verdict.Remaining < IdleRecheck ? diagnosis.Verdict.Remaining : IdleRecheck),
@@ -201,6 +202,37 @@ public static class VolumePlanner
         catch (PlacementException e)
         {
             return Unplaced(VolumeState.Unplaced, e.Message, UnappliedSpec.NoPlacement);
+        }
+    }
+
+    /// <summary>A primary sets Initialized before it serves. Only then does the secondary get a replica.</summary>
+    private static bool WasNeverServed(VolumeInput input, VolumeRecord record, ObservedReplica? secondary) =>
+        input.Candidates is not null && record is { RecordId.Length: > 0, MayHoldData: false }
+        && secondary is null or { State: ReplicaState.Absent } && !input.Holders.Contains(record.Secondary);
+
+    /// <summary>
+    /// The term stays, because a second term means that the volume may hold data. The former primary cannot serve in it: its change of
+    /// Initialized and this change exclude each other. Nodes that may have created a replica are left out.
+    /// </summary>
+    private static VolumePlan PlaceAgain(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
+    {
+        string reason = $"{diagnosis.Verdict.Reason}; the volume holds no data yet";
+        NodeFacts[] nodes =
+            [.. input.Candidates!.Select(n => n.Name == record.Primary || input.Holders.Contains(n.Name) ? n with { Excluded = true } : n)];
+
+        // The spec may name a node that was removed since.
+        PlacementSpec wanted = input.Spec.Placement;
+        wanted = wanted with { PrimaryNode = IfKnown(wanted.PrimaryNode), SecondaryNode = IfKnown(wanted.SecondaryNode) };
+        string IfKnown(string node) => input.Facts(node) is null ? "" : node;
+        try
+        {
+            (string primary, string secondary) = Placement.Choose(input.Uid, input.SpecWithDiskSize with { Placement = wanted }, nodes);
+            return Act(VolumeState.PrimaryLost, $"{reason}, so {primary} becomes primary, {secondary} secondary",
+                new VolumeAction.ReplaceRecord(record, record with { Primary = primary, Secondary = secondary }, "placed again"));
+        }
+        catch (PlacementException e)
+        {
+            return PrimaryLost(input, diagnosis) with { Message = $"{reason}, and cannot be placed elsewhere: {e.Message}" };
         }
     }
 

@@ -41,6 +41,7 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     public IEnumerable<string> NewCopies => Actions.SelectMany(action => (State, action) switch
     {
         (VolumeState.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
+        (VolumeState.PrimaryLost, VolumeAction.ReplaceRecord again) => [again.Next.Primary, again.Next.Secondary],
         (VolumeState.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
         _ => Enumerable.Empty<string>(),
     });

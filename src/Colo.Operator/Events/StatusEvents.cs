@@ -90,6 +90,11 @@ public static class StatusEvents
         {
             yield return new(EventReason.ResyncFinished, $"{now.CurrentSecondary} is in sync");
         }
+
+        foreach (VolumeError dropped in now.Errors.Where(e => e.Name == VolumeStatusBuilder.OlderContentDropped).Except(before.Errors))
+        {
+            yield return new(EventReason.OlderContentDropped, dropped.Message, IsWarning: true);
+        }
     }
 
     private static IEnumerable<VolumeEvent> Protection(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)

@@ -46,6 +46,11 @@ public sealed record LineageRecord
 
     public CacheLosses Losses { get; init; }
 
+    public GuestHistory Guests { get; init; }
+
+    /// <summary>During a resync: the disk held a complete copy before. False if the copy is new.</summary>
+    public bool HadContent { get; init; }
+
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
@@ -128,7 +133,11 @@ public readonly record struct OtherCopy(string Node, GenerationId Content);
 
 /// <summary>A secondary's report to the primary that attaches it.</summary>
 /// <param name="Dirty">Grains that may differ from its generation, because it wrote them as a primary. Null if there are none.</param>
-public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap? Dirty);
+public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap? Dirty)
+{
+    /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>. An older agent reports 0.</summary>
+    public long CheckpointSequence { get; init; }
+}
 
 /// <summary>
 /// The message that a primary sends to a secondary before the first write. The secondary stores it durably before it answers.
@@ -146,6 +155,8 @@ public sealed record LineageAnnouncement(
     public GenerationId PrimaryCopy { get; init; }
 
     public CacheLosses Losses { get; init; }
+
+    public GuestHistory Guests { get; init; }
 
     /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];

@@ -91,6 +91,24 @@ public sealed class ReplicaLineage
         record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask
         : WriteAsync(record with { MayMissWrites = true }));
 
+    /// <summary>Shows that the files can be written, and replaces a damaged record. Changes nothing.</summary>
+    public ValueTask RewriteAsync() => ChangeAsync(async () =>
+    {
+        await store.WriteAsync(record);
+        await store.SyncMapAsync();
+    });
+
+    /// <summary>
+    /// Adds to <see cref="LineageRecord.Guests"/>. It does not count as a write, so that guests cannot hide a restored record.
+    /// </summary>
+    internal ValueTask AddGuestsAsync(GuestHistory guests) =>
+        Record.Guests is var known && known.With(guests) == known ? ValueTask.CompletedTask : ChangeAsync(async () =>
+        {
+            LineageRecord next = record with { Guests = record.Guests.With(guests) };
+            await store.WriteAsync(next);
+            Volatile.Write(ref record, next);
+        });
+
     /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
     {
@@ -326,11 +344,13 @@ public sealed class ReplicaLineage
         {
             Term = announcement.Term.Value,
             Target = announcement.IsEqual ? default : announcement.To,
+            HadContent = record.HadContent || record is { Current.IsNone: false, Target.IsNone: true },
             Base = default,
             Attached = false,
             ServedAlone = false,
             MayMissWrites = false,
             Losses = announcement.Losses,
+            Guests = announcement.Guests,
             Suspects = [],
             AtRisk = [],
             PeerNode = announcement.PrimaryNode,
@@ -373,7 +393,7 @@ public sealed class ReplicaLineage
     private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
         {
-            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses,
+            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,
         };
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)

@@ -41,6 +41,9 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
 
+    /// <summary>The history that the secondary has stored.</summary>
+    public GuestHistory Guests { get; set; }
+
     public long Number { get; } = lineage?.CurrentAttachment ?? 0;
 
     /// <summary>The grains to copy. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>

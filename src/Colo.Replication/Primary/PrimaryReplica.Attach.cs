@@ -91,14 +91,15 @@ public sealed partial class PrimaryReplica
             await StoreLineageAsync(lineage!.AnnouncedToPeerAsync());
         }
 
-        Attachment added = new(link, decision, local.LengthBytes, lineage);
+        Attachment added = new(link, decision, local.LengthBytes, lineage) { Guests = announcement?.Guests ?? default };
         if (decision.Plan == AttachPlan.Equal && serve.State == ServeState.Waiting)
         {
             // End the map before the first write. A primary that crashes with a map would not recover writes from its secondary.
             await EndMapAsync(added);
         }
 
-        await SwitchToReplicatingAsync(added, token);
+        ContinueSequenceOf(decision.Peer);
+        await SendGuestsAndSwitchAsync(added, token);
         return added;
     }
 

@@ -4,6 +4,9 @@ namespace Colo.Replication;
 
 public sealed partial class PrimaryReplica
 {
+    /// <summary>No volume takes more checkpoints. A secondary that reports more must not make the number overflow.</summary>
+    private const long MaxSequence = 1L << 52;
+
     private long checkpointSentAt;
 
     /// <summary>The open epoch: the one that the next checkpoint closes.</summary>
@@ -55,6 +58,10 @@ public sealed partial class PrimaryReplica
             calls.Release();
         }
     }
+
+    /// <summary>Otherwise a reopened primary would give the number of the secondary's checkpoint to another one.</summary>
+    private void ContinueSequenceOf(LineageReport? peer) =>
+        Epoch = peer is { CheckpointSequence: < MaxSequence and var last } ? Math.Max(Epoch, last + 1) : Epoch;
 
     private TimeSpan CheckpointUnansweredFor()
     {

@@ -79,7 +79,8 @@ public sealed partial class Replica
         lostWrites |= LostFlush is not null;
         hasUnreportedLoss = closed?.Replica.HasUnreportedLoss ?? hasUnreportedLoss;
         bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
-        (primary, secondary) = (null, null);
+        long? sequence = secondary?.Replica.CheckpointSequence;
+        (primary, secondary, selfCheckFailure) = (null, null, null);
         await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)
         {
@@ -87,7 +88,7 @@ public sealed partial class Replica
             {
                 await metadata.UpdateAsync(s =>
                     (isClean ? files.Closed(s) : s with { Clean = false, Generation = lostWrites ? environment.NewLife() : s.Generation })
-                    with { MayMissWrites = mayMissWrites });
+                    with { MayMissWrites = mayMissWrites, CheckpointSequence = sequence ?? s.CheckpointSequence });
             }
             catch (StateFileException e)
             {

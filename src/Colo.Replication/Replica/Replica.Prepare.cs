@@ -75,7 +75,7 @@ public sealed partial class Replica
 
         RequireSame(known.Spec, spec, policy);
         bool sameTerm = known.Spec.Term == spec.Term;
-        if (sameTerm && IsOpen && LostFlush is null && spec.SizeBytes == known.Spec.SizeBytes)
+        if (sameTerm && IsOpen && LostFlush is null && selfCheckFailure is null && spec.SizeBytes == known.Spec.SizeBytes)
         {
             // A repeated call. The peer's address or a setting may have changed.
             await metadata.UpdateAsync(s => s with { Spec = MergeSpec(s, spec) });
@@ -202,6 +202,7 @@ public sealed partial class Replica
             Promoting = continuesPromotion,
             Released = false,
             PeerGeneration = "",
+            CheckpointSequence = 0,
             IsMixture = s.IsMixture || (s.NeedsBuffers && !continuesPromotion),
         });
     }

@@ -42,6 +42,11 @@ public sealed partial class Replica
             // The other copy has what this disk may have lost. Only a primary reports this: a secondary reopens its files by itself.
             (status.State, status.Fault) = (ReplicaState.Faulted, lost);
         }
+        else if (SelfCheckFault is { } unfit)
+        {
+            (status.State, status.Fault) = (ReplicaState.Faulted, unfit);
+            DescribeContent(status);
+        }
         else if (replaced is { } reason)
         {
             (status.State, status.Fault) = (ReplicaState.Fenced, reason);

@@ -85,7 +85,7 @@ public sealed record StoredReplica
     /// <summary>The lineage's write count at the last open. Null if an agent without lineage support wrote this state.</summary>
     public long? LineageWrites { get; init; }
 
-    /// <summary>Unused. Part of the file format.</summary>
+    /// <summary><see cref="SecondaryReplica.CheckpointSequence"/> at the last close in this term.</summary>
     public long CheckpointSequence { get; init; }
 
     /// <summary>The replica was drained, flushed and closed. False while it is open, and so after a crash.</summary>

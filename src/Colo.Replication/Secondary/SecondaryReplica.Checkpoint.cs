@@ -22,6 +22,9 @@ public sealed partial class SecondaryReplica
 
     public CheckpointReport? LastCheckpoint { get; private set; }
 
+    /// <summary>The number that the primary gave the last checkpoint, or 0. A primary that was reopened continues from it.</summary>
+    public long CheckpointSequence { get; set; }
+
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 
     /// <summary>

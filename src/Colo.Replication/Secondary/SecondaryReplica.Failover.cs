@@ -74,16 +74,69 @@ public sealed partial class SecondaryReplica
         }
     }
 
+    /// <summary>Flushes the buffers and stores the epoch record again, as a failover would. Drops a checkpoint that is lost.</summary>
+    /// <exception cref="ReplicationException">The record cannot be stored.</exception>
+    public async Task RewriteBuffersAsync()
+    {
+        // The flush runs outside the gate. It can take seconds, and a checkpoint would hold the primary's writes that long.
+        CheckpointBuffers? flushed = HoldsCheckpoint ? buffers : null;
+        bool isLost = flushed is not null && !await TryFlushAsync(flushed);
+        await gate.EnterAsync();
+        try
+        {
+            if (serving != Serving.Replicating)
+            {
+                return;
+            }
+
+            if (isLost && flushed == buffers)
+            {
+                await DropLostCheckpointAsync();
+            }
+
+            await recording.WaitAsync(CancellationToken.None);
+            try
+            {
+                await rotation.CommitAsync(CurrentRecord(HoldsCheckpoint), taken: null);
+            }
+            finally
+            {
+                recording.Release();
+            }
+        }
+        finally
+        {
+            gate.Exit();
+        }
+    }
+
     private bool ExpectsFailover => checkedAt is { } at && (checkedEpoch == Epoch || time.GetElapsedTime(at) < KeepCheckpointFor);
 
     /// <summary>Buffers on a disk return wrong data after a failed writeback, and only a flush reveals that.</summary>
     private async Task DropCheckpointIfLostAsync()
     {
-        if (serving == Serving.Replicating && HoldsCheckpoint
-            && (await buffers!.Hidden.FlushAsync() != BlockStatus.Ok || await buffers.Active.FlushAsync() != BlockStatus.Ok))
+        if (serving == Serving.Replicating && HoldsCheckpoint && !await TryFlushAsync(buffers!))
         {
-            errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
-            await TryDropCheckpointAsync(isLost: true);
+            await DropLostCheckpointAsync();
+        }
+    }
+
+    private async Task DropLostCheckpointAsync()
+    {
+        errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
+        await TryDropCheckpointAsync(isLost: true);
+    }
+
+    private static async Task<bool> TryFlushAsync(CheckpointBuffers pair)
+    {
+        try
+        {
+            return await pair.Hidden.FlushAsync() == BlockStatus.Ok && await pair.Active.FlushAsync() == BlockStatus.Ok;
+        }
+        catch (ObjectDisposedException)
+        {
+            // A checkpoint has replaced them.
+            return false;
         }
     }
 

@@ -212,12 +212,13 @@ public sealed class ReplicationTarget : IBlockDevice
     internal bool IsClosed => isClosed;
 
     /// <summary>The checkpoint contains every write made before this call.</summary>
-    public async ValueTask<BlockStatus> CheckpointAsync()
+    /// <param name="sequence">The primary's number for it.</param>
+    public async ValueTask<BlockStatus> CheckpointAsync(long sequence = 0)
     {
         try
         {
             await replica.CheckpointAsync(Term);
-            CheckpointFailure = null;
+            (CheckpointFailure, replica.CheckpointSequence) = (null, sequence);
             return BlockStatus.Ok;
         }
         catch (ReplicationException e)

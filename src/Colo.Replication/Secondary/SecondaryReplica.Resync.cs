@@ -21,6 +21,9 @@ public sealed partial class SecondaryReplica
     /// <summary>A resync is running, and the content from before it can still be promoted (LastCheckpoint).</summary>
     public bool HoldsOlder => isResyncTarget && HoldsCheckpoint;
 
+    /// <summary>A resync is overwriting a complete copy, and that content is not kept.</summary>
+    public bool HasDroppedOlder => !HoldsCheckpoint && lineage?.Record is { HadContent: true, Target.IsNone: false };
+
     /// <summary>
     /// Called when a primary has connected and no other connection is left. Clears a failed write of an earlier resync, which the new
     /// resync repeats. Otherwise no resync could complete again.
@@ -33,7 +36,10 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    public LineageReport? ReportLineage() => lineage?.Report();
+    public LineageReport? ReportLineage() => lineage is null ? null : lineage.Report() with { CheckpointSequence = CheckpointSequence };
+
+    /// <summary>Stores what the primary knows about its guests. It is durable on return.</summary>
+    public ValueTask AddGuestsAsync(GuestHistory guests) => lineage?.AddGuestsAsync(guests) ?? ValueTask.CompletedTask;
 
     /// <summary>Stores the announcement that a primary sends before its first write. It is durable on return.</summary>
     /// <exception cref="ReplicationException">The replica is not started, the term is stale, or the primary's state was rolled

@@ -13,6 +13,16 @@ public sealed class StatusEventsTests
         Reasons(Unapplied("NoPlacement"), Unapplied("NoPlacement")).ShouldBeEmpty();
     }
 
+    [Fact]
+    public void Dropped_older_content_is_reported_once()
+    {
+        Reasons(null, Dropped()).ShouldBe(["OlderContentDropped"]);
+        Reasons(Dropped(), Dropped()).ShouldBeEmpty();
+
+        static ReplicatedVolumeStatus Dropped() =>
+            new() { Errors = [new() { Node = "b", Name = Control.VolumeStatusBuilder.OlderContentDropped, Message = "dropped" }] };
+    }
+
     private static string[] Reasons(ReplicatedVolumeStatus? before, ReplicatedVolumeStatus now) =>
         [.. StatusEvents.Between(before, now, switchingOver: false).Select(e => e.Reason)];
 

@@ -88,6 +88,9 @@ public sealed class AgentUnderTest : IAsyncDisposable
     {
         // "node-a" gets the directory "a", because the path of the socket directory may have only 31 characters.
         string directory = Path.Combine(root, node.Split('-')[^1]);
+
+        // These tests inject faults into files, and no control plane repairs a secondary that reports one.
+        extra = extra.Contains("--self-check-interval") ? extra : [.. extra, "--self-check-interval", "1h"];
         AgentUnderTest agent = new(node, directory, extra) { ArbiterDirectory = arbiter, Launcher = launcher };
         try
         {

@@ -132,6 +132,18 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log) => DiskIdentityCheck.RequireAsync(this, metadata, log);
 
+    public Task RequireInPlaceAsync(StoredReplica state) => FileThread.RunAsync(() =>
+    {
+        string? fault = !HasDisk ? "does not exist. Is its pool mounted?"
+            : FileIdentity.Of(Disk).Name != state.DiskIdentity ? "is another file than the open disk"
+            : new FileInfo(Disk).Length < state.Spec.SizeBytes ? "was truncated"
+            : null;
+        if (fault is not null)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Damaged, $"{Disk} {fault}");
+        }
+    });
+
     public async Task RequireWritableAsync(CancellationToken token)
     {
         string pool = Path.GetDirectoryName(Directory)!;

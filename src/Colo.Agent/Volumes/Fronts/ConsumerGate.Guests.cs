@@ -15,6 +15,13 @@ internal sealed partial class ConsumerGate
 
     /// <summary>Each remote link has an export of its own. Together they count as one disk.</summary>
     private readonly ExportBudget remoteGuests = new();
+
+    /// <summary>Takes effect at once. The replicas store it before the request that changed it.</summary>
+    private GuestHistory history;
+
+    /// <summary>The newest tickets that were issued, also those of guests that have not written.</summary>
+    private GuestHistory issued;
+    private long lastTicketNumber;
     private bool refusesGuests;
     private int isAbandoned;
 
@@ -35,8 +42,6 @@ internal sealed partial class ConsumerGate
 
     /// <summary>Any agent may connect its guests. Otherwise only the secondary's may.</summary>
     public bool AdmitsGuestsOfAllNodes { get; init; }
-
-    public GuestWriters Writers { get; init; }
 
     /// <summary>Null if this primary no longer serves guests.</summary>
     public long? ServedTerm =>
@@ -154,12 +159,38 @@ internal sealed partial class ConsumerGate
         return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
     }
 
+    private void BeginHistory()
+    {
+        history = primary.Replica.Lineage?.Guests ?? default;
+
+        // The clock may have been set back since the last ticket.
+        long written = history.Newest is { Ticket: var newest } && newest.Term == primary.Spec.Term ? newest.Number : 0;
+        lastTicketNumber = Math.Max(written, time.GetUtcNow().UtcTicks);
+
+        // Unless the volume is new, a guest on any node may hold a ticket of an earlier primary.
+        bool isNew = primary is { Spec.Term: 1, Before.Writes: 0 };
+        issued = isNew ? default : new(new(Node: "", new(primary.Spec.Term, lastTicketNumber)), OfOtherNode: null, Token: 0);
+    }
+
     private PrimaryCache WithTicket(PrimaryCache cache, GuestTarget target)
     {
         lock (guard)
         {
-            GuestTicket ticket = target.Purpose == GuestPurpose.Resume ? target.Ticket : Writers.NewTicket();
-            return cache with { Ticket = ticket, IsSuperseded = Writers.Supersede(target.Node, ticket) };
+            if (target.Purpose == GuestPurpose.Resume)
+            {
+                return cache with { Ticket = target.Ticket, IsSuperseded = history.Supersedes(target.Node, target.Ticket) };
+            }
+
+            long fencingToken = target.Ticket.Token;
+            if (fencingToken > 0 && fencingToken < history.Token)
+            {
+                throw new IOException($"the fencing token {fencingToken} is outdated: a guest has used {history.Token}");
+            }
+
+            lastTicketNumber = Math.Max(lastTicketNumber + 1, time.GetUtcNow().UtcTicks);
+            GuestTicket ticket = new(primary.Spec.Term, lastTicketNumber, fencingToken);
+            issued = issued.With(new(new(target.Node, ticket), OfOtherNode: null, Token: 0));
+            return cache with { Ticket = ticket };
         }
     }
 
@@ -183,14 +214,15 @@ internal sealed partial class ConsumerGate
         {
             RequireServingLocked();
             GuestTarget target = admission.Target;
-            if (!admission.IsSuperseded && Writers.Supersede(target.Node, admission.Ticket))
+            if (!admission.IsSuperseded && history.Supersedes(target.Node, admission.Ticket))
             {
-                throw new IOException("a guest on another node has changed the disk during the handshake");
+                throw new IOException("another guest has replaced this one during the handshake");
             }
 
-            if (target.HasChanged)
+            // The history lacks this writer if it had no guest to replace, or if the former primary was an older agent.
+            if (target.HasChanged && !admission.IsSuperseded)
             {
-                AddWriterLocked(admission);
+                AddToHistoryLocked(admission, isWriter: true);
             }
 
             EvictGuestsLocked(
@@ -211,32 +243,45 @@ internal sealed partial class ConsumerGate
     private async Task<bool> FenceAsync(GuestAdmission caller, GuestFence fence)
     {
         Task replaced;
+        GuestHistory known;
         lock (guard)
         {
-            if (!guests.Contains(caller))
+            if (!guests.Contains(caller) || caller.IsSuperseded)
             {
                 return false;
             }
 
-            if (fence.IsForChange)
-            {
-                AddWriterLocked(caller);
-            }
-
+            AddToHistoryLocked(caller, fence.IsForChange);
+            known = history;
             EvictGuestsLocked(other => other != caller && (other.Target.Node, other.Target.Group) != (caller.Target.Node, fence.Group));
             replaced = evicted;
         }
 
+        Task<bool> stored = fence.IsForChange || caller.Ticket.Token > 0 ? primary.Replica.AddGuestsAsync(known) : Task.FromResult(true);
+
         // Another fence may cut the caller, and wait for this request.
-        await Task.WhenAny(replaced, caller.Cut.Task);
-        return !caller.Cut.Task.IsCompleted;
+        await Task.WhenAny(Task.WhenAll(replaced, stored), caller.Cut.Task);
+        return !caller.Cut.Task.IsCompleted && await stored;
     }
 
-    /// <summary>Cuts the links that the writer supersedes. Their connections fail when they resume.</summary>
-    private void AddWriterLocked(GuestAdmission writer)
+    /// <summary>Cuts the links that the guest supersedes. Their connections fail when they resume.</summary>
+    private void AddToHistoryLocked(GuestAdmission guest, bool isWriter)
     {
-        evicted = Task.WhenAll(evicted, Writers.AddAsync(writer.Target.Node, writer.Ticket));
-        EvictGuestsLocked(other => !other.IsSuperseded && Writers.Supersede(other.Target.Node, other.Ticket));
+        // A record that was restored can have a lower term than a ticket. That must not keep new guests out.
+        WritingGuest? writer = isWriter && guest.Ticket.Term <= primary.Spec.Term && MayReplaceAnotherLocked(guest)
+            ? new(guest.Target.Node, guest.Ticket)
+            : null;
+        history = history.With(new(writer, OfOtherNode: null, guest.Ticket.Token));
+        EvictGuestsLocked(other => !other.IsSuperseded && history.Supersedes(other.Target.Node, other.Ticket));
+    }
+
+    /// <summary>False if the history already stops every guest of another node. That spares most connections two syncs.</summary>
+    private bool MayReplaceAnotherLocked(GuestAdmission writer)
+    {
+        string own = writer.Target.Node;
+        return (issued.Newest?.Node == own ? issued.OfOtherNode : issued.Newest) is { } other
+            && !(history.Newest is { } known && known.Node == own && known.Ticket.Token == writer.Ticket.Token
+                && known.Ticket.IsNewerThan(other.Ticket));
     }
 
     private void EvictGuestsLocked(Predicate<GuestAdmission> isReplaced)

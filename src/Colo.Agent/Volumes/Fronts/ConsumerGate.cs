@@ -44,7 +44,7 @@ internal sealed partial class ConsumerGate
     public ConsumerGate(ServedPrimary primary, IMultiClientDevice disk, string node, TimeProvider time)
     {
         (this.primary, this.disk, this.node, this.time) = (primary, disk, node, time);
-        Writers = new(primary.Spec.Term, time);
+        BeginHistory();
         ownClient = primary.Replica.OpenOwnClient();
         firstRecord = Task.WhenAny(primary.Replica.Confirmed, Task.Delay(FirstRecordTimeout, time));
     }

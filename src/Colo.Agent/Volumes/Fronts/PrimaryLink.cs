@@ -22,7 +22,7 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
     /// <summary>Only for a guest: the ticket of its connection.</summary>
     public GuestTicket? Ticket { get; init; }
 
-    /// <summary>Only for a guest: a newer guest of another node has changed the disk, so this one must not use the link.</summary>
+    /// <summary>Only for a guest: a newer guest has replaced it, so it must not use the link.</summary>
     public bool IsSuperseded { get; init; }
 
     /// <summary>The description of the NBD export.</summary>

@@ -1,6 +1,7 @@
 using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Server;
+using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -56,12 +57,13 @@ internal sealed class GuestEndpoint
     public void BeginNewGroup() => Interlocked.Exchange(ref group, Node.NewId());
 
     /// <summary>Asks the primary for the size of the disk, and whether it admits a guest.</summary>
-    public async ValueTask<NbdExportAnswer> FindAsync(bool isTcp, CancellationToken token)
+    public async ValueTask<NbdExportAnswer> FindAsync(GuestExportName name, bool isTcp, CancellationToken token)
     {
         try
         {
-            await using PrimaryLink link = await ConnectAsync(
-                await FindPrimaryAsync(token), Node.NewId(), isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open, default, token);
+            GuestPurpose purpose = isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open;
+            await using PrimaryLink link =
+                await ConnectAsync(await FindPrimaryAsync(token), Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
             return NbdExportAnswer.Serve(Export);
         }

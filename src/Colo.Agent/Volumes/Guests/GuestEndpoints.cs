@@ -64,8 +64,6 @@ public sealed class GuestEndpoints(
     /// <summary>The exports of the TCP listener. With TLS, a guest can open only the volumes that its certificate names.</summary>
     public INbdExportProvider OverTcp => new Provider(this, own: null, isTcp: true);
 
-    internal ILogger Log => links.GuestNode.Log;
-
     public async Task StartAsync(CancellationToken token)
     {
         if (options.ServesAllVolumes)
@@ -208,8 +206,10 @@ public sealed class GuestEndpoints(
     }
 
     /// <param name="own">The volume of the socket. Null for a listener that serves several volumes.</param>
-    private async ValueTask<NbdExportAnswer> FindAsync(VolumeSocket? own, bool isTcp, string name, NbdPeer peer, CancellationToken token)
+    private async ValueTask<NbdExportAnswer> FindAsync(VolumeSocket? own, bool isTcp, string asked, NbdPeer peer, CancellationToken token)
     {
+        GuestExportName parsed = GuestExportName.Parse(asked);
+        string name = parsed.Disk;
         GuestEndpoint? endpoint = Find(own, name);
         GuestVolume? volume = endpoint?.Volume ?? (own is null && options.ServesAllVolumes ? GuestVolume.Parse(name) : null);
         NbdExportAnswer unknown =
@@ -233,7 +233,7 @@ public sealed class GuestEndpoints(
             return NbdExportAnswer.RefusedByPolicy(Printable.Of(e.Message, VolumeStatus.MaxTextLength));
         }
 
-        return await endpoint.FindAsync(isTcp, token);
+        return await endpoint.FindAsync(parsed, isTcp, token);
     }
 
     private bool MayAdd(GuestVolume volume)

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Nbd.Server;
+using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -32,7 +33,8 @@ internal sealed partial class GuestFront
     {
         long id = endpoint.Node.NewId();
         PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
-        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, default, token);
+        GuestExportName name = GuestExportName.Parse(client.ExportName);
+        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, name.AsNewConnection, token);
         GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = true });
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;
@@ -146,7 +148,7 @@ internal sealed partial class GuestFront
     {
         if (next.Link.Cache.IsSuperseded)
         {
-            Fail("a guest that connected later on another node has changed the disk");
+            Fail("another guest has replaced it: one with a higher fencing token, or one that connected later on another node and wrote");
         }
         else if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
         {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -23,6 +24,17 @@ internal sealed record GuestVolume(string Namespace, string Name, string Uid)
         text.Length > 0 && text.Length <= maxLength && !text.AsSpan().ContainsAnyExcept("abcdefghijklmnopqrstuvwxyz0123456789-");
 }
 
+/// <summary>The export name that a guest asks for. It may end with @TOKEN.</summary>
+/// <param name="Token">The guest's fencing token, or 0.</param>
+internal readonly record struct GuestExportName(string Disk, long Token)
+{
+    /// <summary>An invalid token stays part of the name, so that no disk is found.</summary>
+    public static GuestExportName Parse(string name) =>
+        name.Split('@') is [var disk, var text] && GuestTarget.Number(text) is > 0 and { } token ? new(disk, token) : new(name, 0);
+
+    public (GuestTicket Ticket, bool HasChanged) AsNewConnection => (new(0, 0, Token), false);
+}
+
 internal readonly record struct PrimaryTerm(string Node, long Term);
 
 internal enum GuestPurpose
@@ -44,7 +56,7 @@ internal sealed record GuestTarget(GuestVolume Volume, PrimaryTerm Primary, stri
 {
     private const string Prefix = "guest";
 
-    /// <summary>The ticket of a connection that resumes.</summary>
+    /// <summary>The ticket of a connection that resumes. For a new connection, only its token is set.</summary>
     public GuestTicket Ticket { get; init; }
 
     /// <summary>The connection has changed the disk. The primary may not know that, if it is a new one.</summary>

@@ -22,7 +22,7 @@ internal static class LineageJson
         new StoredAnnouncement(
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
-            message.Losses.Count, message.Losses.LastUnrecovered),
+            message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests)),
         LineageJsonContext.Default.StoredAnnouncement);
 
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
@@ -38,9 +38,28 @@ internal static class LineageJson
                 Copies = FromStored(message.Copies ?? []),
                 PrimaryCopy = new(message.PrimaryCopy),
                 Losses = new(message.CacheLosses, message.LastUnrecoveredLoss),
+                Guests = FromStored(message.Guests),
             }
             : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
     }
+
+    public static byte[] Write(GuestHistory guests) =>
+        JsonSerializer.SerializeToUtf8Bytes(ToStored(guests), LineageJsonContext.Default.StoredGuests);
+
+    public static GuestHistory ReadGuests(ReadOnlySpan<byte> json) =>
+        FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredGuests));
+
+    private static StoredGuests ToStored(GuestHistory guests) => new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token);
+
+    private static StoredWriter? ToStored(WritingGuest? writer) => writer is null ? null : new(writer.Node, writer.Ticket.ToString());
+
+    private static GuestHistory FromStored(StoredGuests? guests) =>
+        guests is null ? default : new(FromStored(guests.Newest), FromStored(guests.OfOtherNode), guests.Token);
+
+    private static WritingGuest? FromStored(StoredWriter? writer) =>
+        writer is null ? null
+        : writer is { Node.Length: <= MaxNameLength, Ticket: { } text } && GuestTicket.Parse(text) is { } ticket ? new(writer.Node, ticket)
+        : throw new JsonException("a guest needs a node name of limited length and a ticket");
 
     private static IReadOnlyList<StoredCopy> ToStored(IReadOnlyList<OtherCopy> copies) =>
         [.. copies.Select(c => new StoredCopy(c.Node, c.Content.Value))];
@@ -65,6 +84,8 @@ internal static class LineageJson
         MayMissWrites = lineage.MayMissWrites,
         CacheLosses = lineage.Losses.Count,
         LastUnrecoveredLoss = lineage.Losses.LastUnrecovered,
+        Guests = ToStored(lineage.Guests),
+        HadContent = lineage.HadContent,
         HasNewLife = lineage.HasNewLife,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
@@ -93,6 +114,8 @@ internal static class LineageJson
             ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
             MayMissWrites = lineage.MayMissWrites,
             Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss),
+            Guests = FromStored(lineage.Guests),
+            HadContent = lineage.HadContent,
             HasNewLife = lineage.HasNewLife,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
@@ -144,6 +167,10 @@ internal sealed record StoredLineage
 
     public long LastUnrecoveredLoss { get; init; }
 
+    public StoredGuests? Guests { get; init; }
+
+    public bool HadContent { get; init; }
+
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
     public IReadOnlyList<int> AtRisk { get; init; } = [];
@@ -168,9 +195,14 @@ internal sealed record StoredCopy(string Node, Guid Content);
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
     IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
-    long CacheLosses = 0, long LastUnrecoveredLoss = 0);
+    long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null);
+
+internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token);
+
+internal sealed record StoredWriter(string Node, string Ticket);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(StoredLineage))]
 [JsonSerializable(typeof(StoredAnnouncement))]
+[JsonSerializable(typeof(StoredGuests))]
 internal sealed partial class LineageJsonContext : JsonSerializerContext;

@@ -12,7 +12,8 @@ namespace Colo.Agent.Volumes;
 /// </summary>
 /// <remarks>
 /// The layout, little-endian: the length of the JSON, 1 if there is a bitmap, the JSON. The bitmap starts at 64 KiB and is read in
-/// multiples of 8 bytes. A read at offset 0 takes the snapshot that later reads continue with.
+/// multiples of 8 bytes. The 8 bytes before it are the number of the last checkpoint. A read at offset 0 takes the snapshot that later
+/// reads continue with. A write at offset 4096 adds to the history of the guests.
 /// </remarks>
 internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Action<string> refused) : IBlockDevice
 {
@@ -20,6 +21,8 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
     private const int TextBytes = 64 << 10;
     private const int MapReadBytes = 1 << 20;
     private const int GrainBytes = 4096;
+    private const int SequenceAt = TextBytes - sizeof(long);
+    private const int GuestsAt = GrainBytes;
 
     private readonly SemaphoreSlim gate = new(1);
     private byte[] snapshotText = new byte[TextBytes];
@@ -40,9 +43,10 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         try
         {
             LineageRecord record = LineageJson.Read(TextOf(text));
+            long sequence = BinaryPrimitives.ReadInt64LittleEndian(text.AsSpan(SequenceAt));
             if (BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0)
             {
-                return new(record, null);
+                return new(record, null) { CheckpointSequence = sequence };
             }
 
             DirtyBitmap dirty = new(diskBytes, GrainBytes);
@@ -54,7 +58,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
                 dirty.UnionWith(at, piece.Span);
             }
 
-            return new(record, dirty);
+            return new(record, dirty) { CheckpointSequence = sequence };
         }
         catch (JsonException e)
         {
@@ -62,13 +66,15 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         }
     }
 
-    public static async Task AnnounceAsync(IBlockDevice device, LineageAnnouncement announcement)
+    public static async Task AnnounceAsync(IBlockDevice device, LineageAnnouncement announcement) =>
+        Require(await device.WriteAsync(0, Message(LineageJson.Write(announcement))), "the announcement to the secondary");
+
+    public static async Task AddGuestsAsync(IBlockDevice device, GuestHistory guests)
     {
-        byte[] json = LineageJson.Write(announcement);
-        byte[] text = new byte[GrainBytes];
-        BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
-        json.CopyTo(text, HeaderBytes);
-        Require(await device.WriteAsync(0, text), "the announcement to the secondary");
+        BlockStatus status = await device.WriteAsync(GuestsAt, Message(LineageJson.Write(guests)));
+
+        // An older agent rejects this offset.
+        Require(status == BlockStatus.InvalidArgument ? BlockStatus.Ok : status, "storing the guests on the secondary");
     }
 
     public async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
@@ -110,14 +116,16 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
 
     public async ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
-        if (offsetBytes != 0 || source.Length is < HeaderBytes or > TextBytes)
+        if (offsetBytes is not (0 or GuestsAt) || source.Length is < HeaderBytes or > TextBytes)
         {
             return BlockStatus.InvalidArgument;
         }
 
         try
         {
-            await replica.AnnounceAsync(LineageJson.ReadAnnouncement(TextOf(source.Span)));
+            await (offsetBytes == GuestsAt
+                ? replica.AddGuestsAsync(LineageJson.ReadGuests(TextOf(source.Span)))
+                : replica.AnnounceAsync(LineageJson.ReadAnnouncement(TextOf(source.Span))));
             return BlockStatus.Ok;
         }
         catch (Exception e) when (e is JsonException or ReplicationException or IOException)
@@ -160,6 +168,15 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         byte[] text = new byte[TextBytes];
         BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
         BinaryPrimitives.WriteInt32LittleEndian(text.AsSpan(4), report?.Dirty is null ? 0 : 1);
+        BinaryPrimitives.WriteInt64LittleEndian(text.AsSpan(SequenceAt), report?.CheckpointSequence ?? 0);
+        json.CopyTo(text, HeaderBytes);
+        return text;
+    }
+
+    private static byte[] Message(byte[] json)
+    {
+        byte[] text = new byte[Padded(HeaderBytes + json.Length)];
+        BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
         json.CopyTo(text, HeaderBytes);
         return text;
     }

@@ -126,6 +126,20 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
     }
 
+    public async ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token)
+    {
+        try
+        {
+            await using NbdClientDevice export = await connectWithSuffix!(LineageExport.NameOf(""), token);
+            await using CancellationTokenRegistration abort = token.Register(export.Abort);
+            await LineageExport.AddGuestsAsync(export, guests);
+        }
+        catch (NbdClientException e)
+        {
+            throw new ReplicationException(ReplicationFault.Failed, $"cannot send the guests to {PeerNode}: {e.Message}", inner: e);
+        }
+    }
+
     public async ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token)
     {
         try

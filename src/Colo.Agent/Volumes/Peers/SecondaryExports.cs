@@ -42,7 +42,7 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
             {
                 Description = NbdReplicationLink.DescribeGeneration(secondary.State.Generation),
                 Access = access,
-                Checkpoint = _ => target.CheckpointAsync(),
+                Checkpoint = sequence => target.CheckpointAsync(sequence),
                 Connected = _ => secondary.Connected(),
                 Disconnected = _ => secondary.Disconnected(),
             };

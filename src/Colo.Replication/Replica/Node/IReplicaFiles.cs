@@ -51,6 +51,9 @@ public interface IReplicaFiles
     /// <exception cref="VolumeFaultException">The disk was replaced or modified, and no user has accepted it.</exception>
     Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log);
 
+    /// <exception cref="VolumeFaultException">The path no longer leads to the open disk, or the disk has another size.</exception>
+    Task RequireInPlaceAsync(StoredReplica state);
+
     /// <summary>Writes a few bytes, durably.</summary>
     /// <exception cref="VolumeFaultException">The write failed or timed out.</exception>
     Task RequireWritableAsync(CancellationToken token) => Task.CompletedTask;

@@ -63,6 +63,9 @@ public sealed class SecondaryRole
 
     public string? PromotionRefusal(RecoveryPoint recoveryPoint) => replica.PromotionRefusal(recoveryPoint);
 
+    /// <summary>It is started, and no resync is running.</summary>
+    public bool IsComplete => replica is { State: ReplicationState.Running, IsResyncing: false };
+
     private bool IsConnected => Volatile.Read(ref primaries) > 0;
 
     /// <summary>Uses the existing buffers. If replication was running, accepts a primary at once. The caller owns the lineage.</summary>
@@ -83,7 +86,7 @@ public sealed class SecondaryRole
         try
         {
             replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
-            replica.IsVmDiskReadOnly = spec.ReadOnlyVmDisk;
+            (replica.IsVmDiskReadOnly, replica.CheckpointSequence) = (spec.ReadOnlyVmDisk, metadata.Current.CheckpointSequence);
             IGuestExport secondaryVmDisk = await environment.ServeSecondaryAsync(metadata, files, replica.SecondaryVmDisk);
             SecondaryRole role =
                 new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);
@@ -215,6 +218,7 @@ public sealed class SecondaryRole
         status.Connected = IsConnected;
         status.MayMissWrites = lineage.Record.MayMissWrites;
         status.HoldsOlder = replica.HoldsOlder;
+        status.DroppedOlder = replica.HasDroppedOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
         status.ReadOnlyVmDisk = replica.IsVmDiskReadOnly;
         status.HoldsCheckpoint = replica.HoldsCheckpoint;

@@ -123,6 +123,57 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_next_primary_knows_that_a_frozen_guest_was_replaced_although_its_successor_is_gone(bool isSecondaryAway)
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await Guest.WriteAsync(SharedUriOn("y", uid), 0x11, "0", "4k");
+        if (isSecondaryAway)
+        {
+            await nodes.B.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        }
+
+        await Guest.WriteAsync(UriOn("b", uid), 0xbb, "0", "1M");
+        await (isSecondaryAway ? nodes.AttachAsync(uid) : Task.CompletedTask);
+        await nodes.SwitchOverAsync(uid);
+
+        // This is what a frozen node would send when it wakes up.
+        Volumes.GuestTarget late = new(new("test", uid, uid), new("x", 2), "y", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
+        {
+            Ticket = new(Term: 1, Number: 1),
+        };
+        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(late, CancellationToken.None);
+        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+    }
+
+    [Theory]
+    [InlineData("b")]
+    [InlineData("x")]
+    public async Task A_higher_fencing_token_stops_a_guest_at_the_first_read_and_for_good(string successorNode)
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(WithToken("b", 7));
+        await using NbdClientDevice second = await NbdClient.ConnectAsync(WithToken("b", 7));
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await second.ShouldHoldAsync(0x11);
+
+        await using (NbdClientDevice successor = await NbdClient.ConnectAsync(WithToken(successorNode, 8)))
+        {
+            await successor.ShouldHoldAsync(0x11);
+        }
+
+        (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+        await nodes.SwitchOverAsync(uid);
+        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(WithToken("b", 7))))
+            .Message.ShouldContain("the fencing token 7 is outdated: a guest has used 8");
+        await using NbdClientDevice withoutToken = await NbdClient.ConnectAsync(UriOn("b", uid));
+        await withoutToken.ShouldHoldAsync(0x11);
+
+        string WithToken(string node, int token) => $"nbd+unix:///{uid}@{token}?socket={nodes.Socket(node, uid)}";
+    }
+
     [Fact]
     public async Task A_successor_tells_the_next_primary_that_it_has_changed_the_disk()
     {

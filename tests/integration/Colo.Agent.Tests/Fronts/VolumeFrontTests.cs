@@ -62,8 +62,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         GuestNode node = new("x", _ => 1, (_, _) => Task.FromResult<PrimaryLink>(link), time, NullLogger.Instance);
         GuestEndpoint endpoint = new(new("test", "v", "v"), new(this, _ => Task.FromResult(false)), node, follows: true);
 
-        // Only a second link needs the guest's connection.
-        GuestFront front = await GuestFront.OpenAsync(endpoint, client: null!, CancellationToken.None);
+        using GuestClient client = new();
+        GuestFront front = await GuestFront.OpenAsync(endpoint, client, CancellationToken.None);
         byte[] block = new byte[4096];
         (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
         _ = front.WriteAsync(0, block).IsCompletedSuccessfully;
@@ -319,6 +319,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     /// <summary>One connection of a guest that is alive.</summary>
     private sealed class GuestClient : INbdClientConnection, IDisposable
     {
+        public string ExportName => "";
+
         public GuestFront Disk { get; private set; } = null!;
 
         public bool IsAborted { get; private set; }

@@ -56,6 +56,7 @@ internal sealed class SimAgent
         SimAgent agent = new(new AgentParts(process, machine, world));
         machine.Agent = agent;
         world.Own(process, agent.AdoptAsync());
+        world.Own(process, agent.RunSelfChecksAsync());
         return agent;
     }
 
@@ -204,6 +205,15 @@ internal sealed class SimAgent
             await parts.World.Promotions.CheckInterruptedAsync(parts.Machine, Process);
             await Volume.AdoptAsync();
             ForgetIfEmpty();
+        }
+    }
+
+    private async Task RunSelfChecksAsync()
+    {
+        while (!IsStopping && !Process.IsDead)
+        {
+            await Process.Time.DelayAsync(Options.Limits.SelfCheckInterval);
+            await Volume.SelfCheckAsync();
         }
     }
 

@@ -99,6 +99,10 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         return Task.CompletedTask;
     }
 
+    public Task RequireInPlaceAsync(StoredReplica state) => HasDisk && state.DiskIdentity == Machine.DiskIdentity
+        ? Task.CompletedTask
+        : throw new VolumeFaultException(VolumeFaultKind.Damaged, "the path no longer leads to the open disk");
+
     public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log) =>
         throw new VolumeFaultException(VolumeFaultKind.Damaged, contradiction);
 

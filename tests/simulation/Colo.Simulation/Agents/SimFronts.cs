@@ -88,7 +88,7 @@ internal sealed class SimFronts(AgentParts parts)
         public ValueTask<IReadOnlyList<NbdExport>> ListAsync(NbdPeer peer, CancellationToken cancellationToken) => new([]);
 
         public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken) =>
-            new(Fiber.Await(endpoint.FindAsync(isTcp: false, cancellationToken).AsTask()));
+            new(Fiber.Await(endpoint.FindAsync(GuestExportName.Parse(name), isTcp: false, cancellationToken).AsTask()));
     }
 
     private sealed class Served(ConsumerGate gate, ConsumerGates gates, IGuestExport plain) : IGuestExport

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -53,6 +54,59 @@ public sealed class CheckpointTests
         VolumeOutcome outcome = await volume.UntilProtectedAsync();
 
         outcome.Status.Checkpoint.ShouldNotBeNull().LastTime.ShouldBeNull();
+    }
+
+    [Fact]
+    public async Task A_requested_checkpoint_and_its_number_survive_a_growth_a_restart_and_a_crash_of_the_primary()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        ChangeToColo(volume);
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        volume.Intent = new() { Checkpoint = true };
+        await volume.UntilAsync(r => !volume.Intent.Checkpoint && r.Status.Checkpoint?.Sequence == 2, "the checkpoint is taken");
+        await Guest.WriteAsync(volume.GuestUri(), 0xbb);
+        AgentUnderTest primary = volume[volume.Record.Primary];
+
+        ByteQuantity larger = ByteQuantity.FromMebibytes(32);
+        volume.Volume = volume.Volume with
+        {
+            Spec = volume.Volume.Spec with { Size = larger, Failover = volume.Volume.Spec.Failover with { Policy = FailoverMode.Manual } },
+        };
+        await volume.UntilAsync(r => r.Status.Size == larger && r.Plan!.Unapplied is null, "the volume has grown");
+        await ExpectSameCheckpointAsync();
+        await primary.TerminateAsync();
+        await RestartAsync();
+        await primary.KillAsync();
+        await RestartAsync();
+
+        // A failover to the checkpoint overtakes a switchover to the same node.
+        await primary.KillAsync();
+        volume.Intent = new() { Failover = new(OfTerm: 1) };
+        await volume.UntilAsync(_ => volume.Record.Term == 2, "the record names the secondary");
+        volume.Intent = new() { SwitchOverTo = volume.Record.Primary };
+        await volume.UntilAsync(_ => volume.Intent.SwitchOverTo is null, "the switchover is answered");
+        SettledRequest answer = volume.Settled.Single(s => s.Verb == RequestVerb.Switchover);
+        answer.Done.ShouldBeFalse();
+        answer.Message.ShouldContain("may have discarded acknowledged writes");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+
+        async Task RestartAsync()
+        {
+            await volume.UntilAsync(r => r.Status.Phase != VolumePhase.Protected, "the primary is missed");
+            await primary.StartAsync();
+            await ExpectSameCheckpointAsync();
+        }
+
+        async Task ExpectSameCheckpointAsync()
+        {
+            VolumeOutcome settled = await volume.UntilAsync(
+                r => r.Plan is { State: VolumeState.Protected, Actions.Count: 0 }
+                    && r.Seen.Replicas.All(replica => replica.SinceCheckpoint >= CheckpointSchedule.ShortestGap),
+                "protected, and no checkpoint is due");
+            settled.Status.Checkpoint.ShouldNotBeNull().Sequence.ShouldBe(2);
+            await Guest.ExpectAsync(settled.Status.Endpoint!.SecondaryUri!, 0x5a);
+        }
     }
 
     private static void ChangeToColo(VolumeFixture volume) => volume.Volume = volume.Volume with

@@ -26,7 +26,7 @@ public sealed class CheckpointScheduleTests
     public void A_volume_whose_failover_gives_the_latest_write_takes_none_by_default()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Checkpoint = new CheckpointSpec() };
-        ObservedReplica primary = Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromDays(1) };
+        ObservedReplica primary = Given.Primary() with { SinceCheckpoint = TimeSpan.FromDays(1) };
 
         Actions(primary, spec).ShouldBeEmpty();
         Actions(primary, spec, new VolumeIntent { Checkpoint = true }).ShouldBeEmpty();
@@ -43,12 +43,11 @@ public sealed class CheckpointScheduleTests
     }
 
     [Fact]
-    public void The_first_of_a_term_comes_as_soon_as_the_copies_are_in_sync_and_is_not_repeated_at_once()
+    public void A_missing_checkpoint_is_not_retried_at_once()
     {
-        ObservedReplica primary = Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromSeconds(1) };
+        ObservedReplica primary = Given.Primary() with { SinceCheckpoint = TimeSpan.FromMilliseconds(100) };
 
-        Actions(primary).ShouldHaveSingleItem();
-        Actions(primary with { SinceCheckpoint = TimeSpan.FromMilliseconds(100) }).ShouldBeEmpty();
+        Given.Plan(Given.Record(), primary, Given.Secondary() with { HoldsCheckpoint = false }).Actions.ShouldBeEmpty();
     }
 
     [Fact]

@@ -19,7 +19,7 @@ internal static class Given
         new(Uid, term, "node-a", "node-b", state);
 
     public static ObservedReplica Primary(long term = 7, ReplicaState stage = ReplicaState.Running) =>
-        new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = stage, Term = term, Connected = true, Checkpoints = 1 };
+        new("node-a", TimeSpan.Zero) { Role = Role.Primary, State = stage, Term = term, Connected = true };
 
     public static ObservedReplica Secondary(long term = 7, ReplicaState stage = ReplicaState.Running) =>
         new("node-b", TimeSpan.Zero) { Role = Role.Secondary, State = stage, Term = term, Connected = true };

@@ -36,7 +36,7 @@ public sealed class SpecAndDiskTests
         Given.Plan(Given.Record(), Given.Silent("node-a", 60), Given.Secondary() with { Connected = false }, spec).State
             .ShouldBe(VolumeState.TakingOver);
         VolumePlan healthy = Given.Plan(
-            Given.Record(), Given.Primary() with { Checkpoints = 0, SinceCheckpoint = TimeSpan.FromHours(1) }, Given.Secondary(), spec);
+            Given.Record(), Given.Primary() with { SinceCheckpoint = TimeSpan.FromHours(1) }, Given.Secondary(), spec);
         healthy.State.ShouldBe(VolumeState.SpecInvalid);
         healthy.Actions.ShouldBeEmpty();
         healthy.Phase.ShouldBe(VolumePhase.Protected, "the two copies are what they are");

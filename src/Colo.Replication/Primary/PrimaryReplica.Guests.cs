@@ -1,0 +1,95 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// The history of the guests is replicated like a write. So every copy that can take over knows which guests were replaced.
+public sealed partial class PrimaryReplica
+{
+    private const long NotStoring = long.MinValue;
+
+    /// <summary>Held while the history is stored, and while a secondary is switched on. So no secondary misses a change.</summary>
+    private readonly SemaphoreSlim storingGuests = new(1);
+    private long storingGuestsSince = NotStoring;
+
+    private bool CannotStoreGuests =>
+        Volatile.Read(ref storingGuestsSince) is not NotStoring and var since && time.GetElapsedTime(since) >= DiskTimeout;
+
+    /// <summary>Completes when this copy has the history, and the secondary has it too or is being detached. Never throws.</summary>
+    /// <returns>False if the replica was closed first.</returns>
+    public Task<bool> AddGuestsAsync(GuestHistory guests)
+    {
+        Task<bool> stored = lineage is null ? Task.FromResult(true) : StoreGuestsAsync(lineage, guests);
+        tasks.Own(stored);
+        return stored;
+    }
+
+    private async Task<bool> StoreGuestsAsync(ReplicaLineage own, GuestHistory guests)
+    {
+        try
+        {
+            await storingGuests.WaitAsync(tasks.Closing);
+            try
+            {
+                Volatile.Write(ref storingGuestsSince, time.GetTimestamp());
+                await StoreUntilDoneAsync(() => own.AddGuestsAsync(guests));
+                Volatile.Write(ref storingGuestsSince, NotStoring);
+                if (Attached is { } secondary && !await TrySendGuestsAsync(secondary) && ReferenceEquals(Attached, secondary))
+                {
+                    ForwardFailed("the secondary has not answered a request to store the newest guest", BlockStatus.IoError);
+                }
+
+                return true;
+            }
+            finally
+            {
+                storingGuests.Release();
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>A guest may have begun since the announcement. Its first write can be waiting for this switch.</summary>
+    private async Task SendGuestsAndSwitchAsync(Attachment added, CancellationToken token)
+    {
+        await storingGuests.WaitAsync(token);
+        try
+        {
+            if (!await TrySendGuestsAsync(added))
+            {
+                throw new ReplicationException(ReplicationFault.Failed, $"{added.Link.PeerNode} has not stored the newest guest");
+            }
+
+            await SwitchToReplicatingAsync(added, token);
+        }
+        finally
+        {
+            storingGuests.Release();
+        }
+    }
+
+    private async Task<bool> TrySendGuestsAsync(Attachment secondary)
+    {
+        GuestHistory guests = lineage?.Record.Guests ?? default;
+        if (!secondary.KnowsContent || guests == secondary.Guests)
+        {
+            return true;
+        }
+
+        using CancellationTokenSource timeout = new(options.PeerTimeout, time);
+        using CancellationTokenSource limit =
+            CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, secondary.Stopped, tasks.Closing);
+        try
+        {
+            await secondary.Link.AddGuestsAsync(guests, limit.Token);
+            secondary.Guests = guests;
+            return true;
+        }
+        catch (Exception e) when (e is ReplicationException or OperationCanceledException)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,64 @@
+namespace Colo.Replication;
+
+// A secondary in sync writes only to its open disk. A promotion also needs its other files, so they are checked in advance.
+public sealed partial class Replica
+{
+    /// <summary>A check needs a few syncs in a row on a disk that may be busy. After this time a file counts as hung.</summary>
+    private static readonly TimeSpan SelfCheckTimeout = TimeSpan.FromSeconds(30);
+    private const long NotChecking = long.MinValue;
+
+    private long checkingSince = NotChecking;
+    private volatile string? selfCheckFailure;
+
+    /// <summary>Why the open secondary could not be promoted, or null. The control plane then reopens or rebuilds it.</summary>
+    private string? SelfCheckFault =>
+        secondary is null ? null
+        : Volatile.Read(ref checkingSince) is not NotChecking and var since && environment.Time.GetElapsedTime(since) >= SelfCheckTimeout
+            ? $"it could not take over: its files have not answered for {SelfCheckTimeout.TotalSeconds} s"
+        : selfCheckFailure;
+
+    /// <summary>
+    /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. Does
+    /// nothing unless this is a complete secondary and no other call is running.
+    /// </summary>
+    public async Task SelfCheckAsync()
+    {
+        if (secondary is not { IsComplete: true } || !await gate.WaitAsync(TimeSpan.Zero))
+        {
+            return;
+        }
+
+        Volatile.Write(ref checkingSince, environment.Time.GetTimestamp());
+        try
+        {
+            if (secondary is { IsComplete: true } role)
+            {
+                // This comes first, so that nothing is written to another file system.
+                await files.RequireInPlaceAsync(metadata.Current);
+                await metadata.UpdateAsync(known => known, always: true);
+                await lineage!.RewriteAsync();
+                await role.Replica.RewriteBuffersAsync();
+                NoteSelfCheck(LostFlush);
+            }
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            NoteSelfCheck(e.Message);
+        }
+        finally
+        {
+            Volatile.Write(ref checkingSince, NotChecking);
+            gate.Release();
+        }
+    }
+
+    private void NoteSelfCheck(string? failure)
+    {
+        string? before = selfCheckFailure;
+        selfCheckFailure = failure is null ? null : $"it could not take over: {failure}";
+        if (selfCheckFailure is { } reason && before is null)
+        {
+            log.Faulted(uid, reason);
+        }
+    }
+}
