@@ -62,8 +62,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         GuestNode node = new("x", _ => 1, (_, _) => Task.FromResult<PrimaryLink>(link), time, NullLogger.Instance);
         GuestEndpoint endpoint = new(new("test", "v", "v"), new(this, _ => Task.FromResult(false)), node, follows: true);
 
-        using GuestClient client = new();
-        GuestFront front = await GuestFront.OpenAsync(endpoint, client, CancellationToken.None);
+        using GuestClient client = await GuestClient.ConnectAsync(endpoint);
+        GuestFront front = client.Disk;
         byte[] block = new byte[4096];
         (await front.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
         _ = front.WriteAsync(0, block).IsCompletedSuccessfully;
