@@ -59,7 +59,8 @@ public sealed class CheckpointTests
     [Fact]
     public async Task A_requested_checkpoint_and_its_number_survive_a_growth_a_restart_and_a_crash_of_the_primary()
     {
-        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        // A reopened primary waits this long for its secondary. After that, a resync would replace the checkpoint.
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--peer-timeout", "5m"]);
         ChangeToColo(volume);
         await volume.UntilProtectedAsync();
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
