@@ -217,8 +217,8 @@ public static class VolumePlanner
     private static VolumePlan PlaceAgain(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
         string reason = $"{diagnosis.Verdict.Reason}; the volume holds no data yet";
-        NodeFacts[] nodes =
-            [.. input.Candidates!.Select(n => n.Name == record.Primary || input.Holders.Contains(n.Name) ? n with { Excluded = true } : n)];
+        bool MayHaveReplica(NodeFacts node) => node.Name == record.Primary || input.Holders.Contains(node.Name);
+        NodeFacts[] nodes = [.. input.Candidates!.Select(n => n.AgentAnswers && MayHaveReplica(n) ? n with { Excluded = true } : n)];
 
         // The spec may name a node that was removed since.
         PlacementSpec wanted = input.Spec.Placement;

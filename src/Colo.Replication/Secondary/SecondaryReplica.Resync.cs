@@ -22,7 +22,7 @@ public sealed partial class SecondaryReplica
     public bool HoldsOlder => isResyncTarget && HoldsCheckpoint;
 
     /// <summary>A resync is overwriting a complete copy, and that content is not kept.</summary>
-    public bool HasDroppedOlder => !HoldsCheckpoint && lineage?.Record is { HadContent: true, Target.IsNone: false };
+    public bool HasDroppedOlder => isResyncTarget && !HoldsCheckpoint && lineage?.Record is { HadContent: true, Target.IsNone: false };
 
     /// <summary>
     /// Called when a primary has connected and no other connection is left. Clears a failed write of an earlier resync, which the new
