@@ -62,7 +62,8 @@ public static class LineageComparison
             return new(LineageVerdict.FromBitmap, $"the primary has tracked all changes since generation {secondary.Current}");
         }
 
-        if (secondary.ServedAlone && secondary.Term >= forcedTerm.Value && !IsKnown(primary, secondary.Current))
+        if (secondary.ServedAlone && secondary.Term >= Math.Max(forcedTerm.Value, primary.ForcedTerm)
+            && !IsKnown(primary, secondary.Current))
         {
             // An ordinary failover never supersedes a degraded primary. So the record that allowed this one was restored or edited.
             return Unrelated(

@@ -14,6 +14,9 @@ public sealed record LineageRecord
     /// <summary>The term in which this replica created or received <see cref="Current"/>.</summary>
     public long Term { get; init; }
 
+    /// <summary>The term of the last forced failover that this content descends from, or 0.</summary>
+    public long ForcedTerm { get; init; }
+
     /// <summary>The generation of the disk's content. None if the disk is new or its content is unknown.</summary>
     public GenerationId Current { get; init; }
 
@@ -151,6 +154,8 @@ public sealed record LineageAnnouncement(
 {
     /// <summary>The secondary needs these to recognize other copies after a failover. An older agent sends none.</summary>
     public IReadOnlyList<GenerationId> History { get; init; } = [];
+
+    public long ForcedTerm { get; init; }
 
     public GenerationId PrimaryCopy { get; init; }
 

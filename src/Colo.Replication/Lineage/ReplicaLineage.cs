@@ -138,7 +138,8 @@ public sealed class ReplicaLineage
     }
 
     /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
-    internal ValueTask BeginTermAsync(Term term) => ChangeAsync(async () =>
+    /// <param name="isForced">The user accepted data loss for this term.</param>
+    internal ValueTask BeginTermAsync(Term term, bool isForced = false) => ChangeAsync(async () =>
     {
         if (!record.Target.IsNone)
         {
@@ -163,9 +164,9 @@ public sealed class ReplicaLineage
                 MayMissWrites = next.MayMissWrites || record.Life != life,
             };
         }
-        else if (leftover.Count > 0 && IsTracking && record.Life != life)
+        else if (IsTracking)
         {
-            // The machine went down, so marks made after the last sync may be lost.
+            // Marks made after the last sync may be lost, also without a reboot: Linux drops a page whose writeback has failed.
             MarkExtents(leftover);
         }
 
@@ -197,7 +198,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(next);
+        await WriteAsync(isForced ? next with { ForcedTerm = term.Value } : next);
         await Activity.ClearAsync();
     });
 
@@ -342,6 +343,7 @@ public sealed class ReplicaLineage
 
         await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
         {
+            ForcedTerm = Math.Min(announcement.ForcedTerm, announcement.Term.Value),
             Term = announcement.Term.Value,
             Target = announcement.IsEqual ? default : announcement.To,
             HadContent = record.HadContent || record is { Current.IsNone: false, Target.IsNone: true },
@@ -393,6 +395,7 @@ public sealed class ReplicaLineage
     private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
         {
+            ForcedTerm = record.ForcedTerm,
             PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,
         };
 

@@ -136,7 +136,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         TermGuard guard = await TermGuard.OpenAsync(terms);
         await guard.AcceptAsync(options.Term);
         bool isReopened = lineage?.Record.Term == options.Term.Value;
-        await (lineage?.BeginTermAsync(options.Term) ?? ValueTask.CompletedTask);
+        await (lineage?.BeginTermAsync(options.Term, isForced: options.ForcedTerm == options.Term) ?? ValueTask.CompletedTask);
         PrimaryReplica replica = new(options, local, arbiter, guard, lineage, time, observer ?? NullObserver.Instance);
         replica.Begin(isReopened);
         return replica;

@@ -41,6 +41,15 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
+    public void The_term_of_a_forced_failover_is_announced_and_stored()
+    {
+        LineageAnnouncement sent = new(new(3), default, GenerationId.New(), IsEqual: false, "a", 1) { ForcedTerm = 2 };
+
+        LineageJson.ReadAnnouncement(LineageJson.Write(sent)).ForcedTerm.ShouldBe(2);
+        LineageJson.Read(LineageJson.Write(new LineageRecord { ForcedTerm = 2 })).ForcedTerm.ShouldBe(2);
+    }
+
+    [Fact]
     public async Task The_map_of_another_volume_is_rejected()
     {
         using TempDirectory replica = new();

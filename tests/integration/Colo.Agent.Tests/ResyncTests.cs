@@ -40,11 +40,11 @@ public class ResyncTests
         await pair.A.KillAsync();
         await pair.A.StartAsync();
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x32, "16M", "24M");
-        (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBe(24 << 20);
+        (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBeInRange(24 << 20, 36 << 20, "the log may have three more extents");
         await pair.B.StartAsync();
         await StartAndAttachAsync(pair.A, pair.B, uid, 1, pair.PeerB, wait: false);
         await Eventually.TrueAsync(
-            async () => (await pair.A.StatusAsync(uid)).Resync is { DoneBytes: > 1 << 20 } progress && progress.TotalBytes == 24 << 20,
+            async () => (await pair.A.StatusAsync(uid)).Resync is { DoneBytes: > 1 << 20, TotalBytes: <= 36 << 20 },
             "the resync is under way");
         await pair.A.KillAsync();
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Syncing);
@@ -145,7 +145,7 @@ public class ResyncTests
         await pair.A.StartAsync();
         await pair.A.Client.PrepareAsync(Prepare(uid, term, Role.Secondary));
         await RejoinAsync(pair, pair.B, pair.A, uid, term, pair.PeerA);
-        (await pair.B.StatusAsync(uid)).RolledBackBytes.ShouldBe(64 << 10);
+        (await pair.B.StatusAsync(uid)).RolledBackBytes.ShouldBe(4 << 20, "its process was killed while this extent was hot");
         await Guest.ExpectDiskAsync(pair.A.DiskPath(uid), 0, "0", "64k");
         await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
     }

@@ -125,9 +125,15 @@ public sealed class LineageTests
             await pair.A.Primary.WriteAsync(i * 1_048_576L, 4096, 0x66);
         }
 
+        await pair.A.Lineage.Activity.CoolAsync(pair.A.Primary);
+        await pair.A.Lineage.Activity.CoolAsync(pair.A.Primary);
+        await pair.A.Primary.WriteAsync(15 * Extent, 4096, 0x67);
+
+        // The writeback of the last mark fails.
+        pair.A.Store = pair.A.Store.AfterPowerLoss();
         await pair.KillAsync(pair.A);
         await pair.OpenPrimaryAsync(pair.A);
-        (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(50 * 4096);
+        (await pair.SyncAsync(pair.A, pair.B)).ShouldBe((50 * 4096) + Extent);
         pair.ShouldBeEqual();
     }
 

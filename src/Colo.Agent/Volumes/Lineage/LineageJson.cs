@@ -22,7 +22,7 @@ internal static class LineageJson
         new StoredAnnouncement(
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
-            message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests)),
+            message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm),
         LineageJsonContext.Default.StoredAnnouncement);
 
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
@@ -34,6 +34,7 @@ internal static class LineageJson
             && message.Copies is not { Count: > LineageRecord.MaxCopies }
             ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode, message.PrimaryWrites)
             {
+                ForcedTerm = message.ForcedTerm,
                 History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
                 Copies = FromStored(message.Copies ?? []),
                 PrimaryCopy = new(message.PrimaryCopy),
@@ -73,6 +74,7 @@ internal static class LineageJson
     {
         Version = CurrentVersion,
         Term = lineage.Term,
+        ForcedTerm = lineage.ForcedTerm,
         Current = lineage.Current.Value,
         Base = lineage.Base.Value,
         Target = lineage.Target.Value,
@@ -102,6 +104,7 @@ internal static class LineageJson
         ? new()
         {
             Term = lineage.Term,
+            ForcedTerm = lineage.ForcedTerm,
             Current = new(lineage.Current),
             Base = new(lineage.Base),
             Target = new(lineage.Target),
@@ -141,6 +144,8 @@ internal sealed record StoredLineage
     public required int Version { get; init; }
 
     public long Term { get; init; }
+
+    public long ForcedTerm { get; init; }
 
     public Guid Current { get; init; }
 
@@ -195,7 +200,7 @@ internal sealed record StoredCopy(string Node, Guid Content);
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
     IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
-    long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null);
+    long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0);
 
 internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token);
 
