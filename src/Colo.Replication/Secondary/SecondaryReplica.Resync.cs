@@ -58,6 +58,8 @@ public sealed partial class SecondaryReplica
             bool mayKeepOlder = IsConsistent;
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
+            await ForgetOldCheckAsync();
+
             // This attach makes the range of a failed write equal again.
             ForgetForwardFailure();
             if (isResyncTarget && (announcement.IsEqual || (ranOutOfSpace && !await MustKeepOlderAsync(isBufferFull: false))))
