@@ -43,6 +43,12 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 
+    /// <summary>
+    /// Opens a target whose writes also change the last checkpoint (<see cref="ReplicationTarget.IsForRepairs"/>). The caller disposes it.
+    /// Null for QEMU or an older agent.
+    /// </summary>
+    ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
+
     private static class NeverLost
     {
         public static readonly Task<string> Instance = new TaskCompletionSource<string>().Task;

@@ -8,6 +8,9 @@ public static class VerifySchedule
     /// <summary>Maximum delay after an incomplete verify. The delay avoids constantly rereading an unreadable copy.</summary>
     private static readonly TimeSpan LongestRetry = TimeSpan.FromDays(1);
 
+    /// <summary>Delay before a verify that the primary wants is repeated after a failure.</summary>
+    private static readonly TimeSpan WantedRetry = TimeSpan.FromMinutes(1);
+
     public static VolumeAction? Due(VolumeInput input, VolumeRecord record, ObservedReplica primary)
     {
         if (primary.VerifyBytesPerSecond is not { } limit)
@@ -23,10 +26,13 @@ public static class VerifySchedule
         }
 
         return input.Intent.Verify is { } requested ? new VolumeAction.Verify(primary.Node, record.Term, requested, IsRequested: true)
-            : IsDue(input) || (primary.VerifyWanted && input.Spec.Verify.Interval.Value > TimeSpan.Zero)
-                ? new VolumeAction.Verify(primary.Node, record.Term)
+            : IsDue(input) || IsWanted(input, primary) ? new VolumeAction.Verify(primary.Node, record.Term)
             : null;
     }
+
+    private static bool IsWanted(VolumeInput input, ObservedReplica primary) =>
+        primary.VerifyWanted && input.Spec.Verify.Interval.Value > TimeSpan.Zero
+        && (input.Verify is not { State: VerifyState.Failed, Ended: { } ended } || input.Now - ended >= WantedRetry);
 
     private static bool IsDue(VolumeInput input)
     {

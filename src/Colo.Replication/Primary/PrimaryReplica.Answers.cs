@@ -138,7 +138,7 @@ public sealed partial class PrimaryReplica
         {
             BlockRange piece = BlockRange.FromTo(offset, Math.Min(offset + PieceBytes, range.End));
             using PooledBuffer buffer = await revertMemory.RentAsync((int)piece.Length);
-            if (await local.ReadAsync(offset, buffer.Memory) is not BlockStatus.Ok and var read)
+            if (await quorum.LocalCalls.WaitAsync(local.ReadAsync(offset, buffer.Memory)) is not BlockStatus.Ok and var read)
             {
                 // This marks the range for the next resync. It must not be read from the secondary, whose content may be out of date.
                 Degrade($"the primary disk can neither write nor read {piece}", read, ServeState.Replicating);

@@ -65,7 +65,8 @@ public sealed partial class PrimaryReplica
         bool entered = repairWrites.TryEnter();
         try
         {
-            return entered && serve.State == ServeState.Replicating && await local.WriteAsync(offsetBytes, content) == BlockStatus.Ok;
+            return entered && serve.State == ServeState.Replicating
+                && await quorum.LocalCalls.WaitAsync(local.WriteAsync(offsetBytes, content)) == BlockStatus.Ok;
         }
         finally
         {
@@ -180,7 +181,7 @@ public sealed partial class PrimaryReplica
         // The secondary has a bad sector. If this disk completes a flush, it has lost nothing, and the guest knows of its failed write.
         try
         {
-            await RepairSecondaryAsync(remote, piece);
+            await RepairSecondaryAsync(remote, remote, piece);
             return true;
         }
         catch (ReplicationException)

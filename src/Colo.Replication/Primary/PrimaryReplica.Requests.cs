@@ -199,7 +199,7 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            BlockStatus status = await local.ReadAsync(offsetBytes, destination);
+            BlockStatus status = await quorum.LocalCalls.WaitAsync(local.ReadAsync(offsetBytes, destination));
             return status == BlockStatus.Ok ? status : await ReadRemoteAsync(status, offsetBytes, destination);
         }
     }
@@ -249,7 +249,7 @@ public sealed partial class PrimaryReplica
 
             if (outOfSync.InDoubt is null && outOfSync.LocalFailed is not { CountSet: > 0 } && !OnlySecondaryIsComplete)
             {
-                return await local.GetExtentsAsync(range, extents, maxExtents);
+                return await quorum.LocalCalls.WaitAsync(local.GetExtentsAsync(range, extents, maxExtents));
             }
 
             // Report data, which is always valid. Reporting zeroes would reveal content that may still change.

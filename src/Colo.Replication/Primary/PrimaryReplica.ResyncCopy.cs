@@ -282,7 +282,8 @@ public sealed partial class PrimaryReplica
                 if (read == BlockStatus.Ok)
                 {
                     Interlocked.Add(ref unthrottledBytes, length);
-                    bool isEqual = await local.ReadAsync(piece.Offset, ours) == BlockStatus.Ok && ours.Span.SequenceEqual(theirs.Span);
+                    bool isEqual = await primary.quorum.LocalCalls.WaitAsync(local.ReadAsync(piece.Offset, ours)) == BlockStatus.Ok
+                        && ours.Span.SequenceEqual(theirs.Span);
                     if (!isEqual && !await primary.WriteBackAsync(piece.Offset, theirs))
                     {
                         primary.RepairFailedWrite(piece);

@@ -97,39 +97,43 @@ public sealed partial class PrimaryReplica
         }
         catch (OperationCanceledException)
         {
+            WantsVerify |= wasWanted;
             run.End(VerifyState.Interrupted, $"the secondary is no longer attached: {serve.Reason}");
         }
         catch (Exception e)
         {
             // Catch everything. A verify that stays Running would block the next one.
             await Task.Delay(LossIsNoticedWithin, time, run.Secondary.Stopped).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            run.End(
-                run.Secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed,
-                e is TimeoutException ? $"{run.Secondary.Link.PeerNode} did not answer a read of its disk in time" : e.Message);
+            WantsVerify |= wasWanted;
+            run.End(run.Secondary.Stopped.IsCancellationRequested ? VerifyState.Interrupted : VerifyState.Failed, e.Message);
         }
 
-        WantsVerify |= wasWanted && run.Progress.State == VerifyState.Interrupted;
         observer.VerifyEnded(run.Progress);
     }
 
     private async Task<bool> CompareAllAsync(VerifyRun run)
     {
         CancellationToken stopped = run.Secondary.Stopped;
-        await using IBlockDevice? theirs = await run.Secondary.Link.OpenChecksumsAsync(stopped);
-        if (theirs is null)
-        {
-            return false;
-        }
-
+        await using VerifyConnections theirs = new(run.Secondary);
         ChecksumDevice ours = new(local);
         ResyncThrottle throttle = new(() => quorum.Requests, run.Limit, time);
         long throttled = 0;
         for (long offset = 0; offset < LengthBytes; offset += VerifyStepBytes)
         {
+            if (!await theirs.TryOpenAsync(withRepairs: false))
+            {
+                return false;
+            }
+
             long began = time.GetTimestamp();
             BlockRange step = BlockRange.FromTo(offset, Math.Min(offset + VerifyStepBytes, LengthBytes));
-            foreach (BlockRange block in await FindDifferencesAsync(run, ours, theirs, step) ?? BlocksOf(step))
+            foreach (BlockRange block in await FindDifferencesAsync(run, ours, theirs, step, isLocked: false) ?? BlocksOf(step))
             {
+                if (!await theirs.TryOpenAsync(withRepairs: true))
+                {
+                    return false;
+                }
+
                 await RepairIfDifferentAsync(run, ours, theirs, block);
             }
 
@@ -143,9 +147,9 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Reads the checksums of both disks at the same time.</summary>
-    /// <returns>The blocks that differ. Null if a disk could not be read.</returns>
+    /// <returns>The blocks that differ. Null if a disk could not be read, or the secondary did not answer in time.</returns>
     private async Task<IReadOnlyList<BlockRange>?> FindDifferencesAsync(
-        VerifyRun run, ChecksumDevice ours, IBlockDevice theirs, BlockRange range)
+        VerifyRun run, ChecksumDevice ours, VerifyConnections theirs, BlockRange range, bool isLocked)
     {
         // The caller may have been resumed on a thread that answers requests of the guest, which must not compute checksums.
         await Task.Yield();
@@ -155,10 +159,11 @@ public sealed partial class PrimaryReplica
         // Not pooled, because a read that timed out may still write to it.
         byte[] remote = new byte[blocks.Length * ChecksumDevice.ChecksumBytes];
         byte[] own = new byte[remote.Length];
-        Task<BlockStatus> remoteRead = theirs.ReadAsync(offset, remote).AsTask();
-        BlockStatus ownStatus = await ours.ReadAsync(offset, own);
-        BlockStatus remoteStatus = await remoteRead.WaitAsync(options.PeerTimeout, time, run.Secondary.Stopped);
-        if (ownStatus != BlockStatus.Ok || remoteStatus != BlockStatus.Ok)
+        Task<BlockStatus> remoteRead = theirs.Checksums!.ReadAsync(offset, remote).AsTask();
+        ValueTask<BlockStatus> ownRead = ours.ReadAsync(offset, own);
+        BlockStatus ownStatus = await (isLocked ? quorum.LocalCalls.WaitAsync(ownRead) : ownRead);
+        theirs.LastRead = await AnswerInTimeAsync(run, remoteRead);
+        if (ownStatus != BlockStatus.Ok || theirs.LastRead != BlockStatus.Ok)
         {
             return null;
         }
@@ -176,6 +181,19 @@ public sealed partial class PrimaryReplica
         return different;
     }
 
+    /// <summary>Null after the peer timeout. That counts as unreadable, because a drive may try a bad sector for much longer.</summary>
+    private async Task<BlockStatus?> AnswerInTimeAsync(VerifyRun run, Task<BlockStatus> remoteRead)
+    {
+        try
+        {
+            return await remoteRead.WaitAsync(options.PeerTimeout, time, run.Secondary.Stopped);
+        }
+        catch (TimeoutException)
+        {
+            return null;
+        }
+    }
+
     private static BlockRange[] BlocksOf(BlockRange range) => [.. Split(range, ChecksumDevice.BlockBytes)];
 
     private static IEnumerable<BlockRange> Split(BlockRange range, int pieceBytes)
@@ -187,13 +205,13 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>Compares one block again while no write to it is under way, and copies it to the secondary if it differs.</summary>
-    private async Task RepairIfDifferentAsync(VerifyRun run, ChecksumDevice ours, IBlockDevice theirs, BlockRange block)
+    private async Task RepairIfDifferentAsync(VerifyRun run, ChecksumDevice ours, VerifyConnections theirs, BlockRange block)
     {
         await gate.EnterAsync();
         try
         {
             using RangeLock.Held held = await inFlight.AcquireAsync(block);
-            IReadOnlyList<BlockRange>? different = await FindDifferencesAsync(run, ours, theirs, block);
+            IReadOnlyList<BlockRange>? different = await FindDifferencesAsync(run, ours, theirs, block, isLocked: true);
             if (different is { Count: 0 })
             {
                 return;
@@ -213,13 +231,12 @@ public sealed partial class PrimaryReplica
 
             if (different is null)
             {
-                await RepairUnreadableAsync(run, block);
+                await RepairUnreadableAsync(run, theirs, block);
                 return;
             }
 
-            run.AddDifference(block);
-            VerifyDifferentBytes += block.Length;
-            await RepairSecondaryAsync(run.Secondary.Link, block);
+            AddDifference(run, block);
+            await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, block);
         }
         finally
         {
@@ -227,22 +244,35 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task RepairUnreadableAsync(VerifyRun run, BlockRange block)
+    /// <summary>Compares a block without checksums, grain by grain.</summary>
+    private async Task RepairUnreadableAsync(VerifyRun run, VerifyConnections theirs, BlockRange block)
     {
         bool isReadable = true;
+        bool differs = false;
         foreach (BlockRange grain in Split(block, VerifyGrainBytes))
         {
             // Not pooled, because a read that timed out may still write to it.
-            Task<BlockStatus> remoteRead = run.Secondary.Link.ReadAsync(grain.Offset, new byte[grain.Length]).AsTask();
-            BlockStatus own = await local.ReadAsync(grain.Offset, new byte[grain.Length]);
-            BlockStatus remote = await remoteRead.WaitAsync(options.PeerTimeout, time, run.Secondary.Stopped);
+            byte[] remoteContent = new byte[grain.Length];
+            byte[] ownContent = new byte[grain.Length];
+            Task<BlockStatus> remoteRead = run.Secondary.Link.ReadAsync(grain.Offset, remoteContent).AsTask();
+            BlockStatus own = await quorum.LocalCalls.WaitAsync(local.ReadAsync(grain.Offset, ownContent));
+            BlockStatus? remote = await AnswerInTimeAsync(run, remoteRead);
             isReadable &= own == BlockStatus.Ok && remote == BlockStatus.Ok;
             switch (own, remote)
             {
+                case (BlockStatus.Ok, BlockStatus.Ok) when ownContent.AsSpan().SequenceEqual(remoteContent):
+                    break;
                 case (BlockStatus.Ok, BlockStatus.Ok):
+                    if (!differs)
+                    {
+                        differs = true;
+                        AddDifference(run, block);
+                    }
+
+                    await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, grain);
                     break;
                 case (BlockStatus.Ok, _):
-                    await RepairSecondaryAsync(run.Secondary.Link, grain);
+                    await RepairSecondaryAsync(run.Secondary.Link, theirs.Repairs, grain);
                     run.RepairedBytes += grain.Length;
                     break;
                 case (_, BlockStatus.Ok):
@@ -256,12 +286,18 @@ public sealed partial class PrimaryReplica
             }
         }
 
-        if (isReadable)
+        if (isReadable && theirs.LastRead is not (null or BlockStatus.Ok))
         {
-            // Both disks read it now. If the connection for checksums is lost, the next blocks would fail in the same way.
+            // The next blocks would fail in the same way, and the whole disk would be read over the network.
             throw new ReplicationException(
                 ReplicationFault.Failed, $"the checksums of {block} could not be read, but both disks can read it");
         }
+    }
+
+    private void AddDifference(VerifyRun run, BlockRange block)
+    {
+        run.AddDifference(block);
+        VerifyDifferentBytes += block.Length;
     }
 
     /// <summary>A disk that fails everywhere would fill the log.</summary>
@@ -277,10 +313,11 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async Task RepairSecondaryAsync(IReplicationLink link, BlockRange block)
+    /// <param name="target">Gets the write. It is the link, or a second connection to the same disk.</param>
+    private async Task RepairSecondaryAsync(IReplicationLink link, IBlockDevice target, BlockRange block)
     {
         using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)block.Length);
-        BlockStatus read = await local.ReadAsync(block.Offset, buffer.Memory);
+        BlockStatus read = await quorum.LocalCalls.WaitAsync(local.ReadAsync(block.Offset, buffer.Memory));
         if (read != BlockStatus.Ok)
         {
             throw Failed($"reading {block} of the primary disk", read);
@@ -294,7 +331,7 @@ public sealed partial class PrimaryReplica
         }
 
         string what = $"copying {block} to {link.PeerNode}";
-        BlockStatus sent = await SendAsync(link, block, buffer, what);
+        BlockStatus sent = await SendAsync(link, target, block, buffer, what);
         // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
         sent = sent == BlockStatus.Ok ? await FlushSecondaryAsync(link) : sent;
         if (sent == BlockStatus.Ok)
@@ -309,20 +346,23 @@ public sealed partial class PrimaryReplica
         throw Failed(what, sent);
     }
 
-    private async Task<BlockStatus> SendAsync(IReplicationLink link, BlockRange block, PooledBuffer content, string what)
+    private async Task<BlockStatus> SendAsync(
+        IReplicationLink link, IBlockDevice target, BlockRange block, PooledBuffer content, string what)
     {
         Task<BlockStatus> sent = (content.Span.IsAllZero()
-            ? ZeroFallback.WriteZeroesAsync(link, block, RequestFlags.MayUnmap)
-            : link.WriteAsync(block.Offset, content.Memory)).AsTask();
+            ? ZeroFallback.WriteZeroesAsync(target, block, RequestFlags.MayUnmap)
+            : target.WriteAsync(block.Offset, content.Memory)).AsTask();
         try
         {
             return await sent.WaitAsync(options.PeerTimeout, time);
         }
         catch (TimeoutException)
         {
-            // Guest writes to the block wait for this one. It ends when the secondary is detached.
+            // Guest writes to the block wait for this one. It ends when its connection is closed. The degrade closes the link.
             ForwardFailed($"verify: {what} has not been answered for {options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
-            return await sent;
+            await (ReferenceEquals(target, link) ? ValueTask.CompletedTask : target.DisposeAsync());
+            await sent;
+            return BlockStatus.Shutdown;
         }
     }
 
@@ -337,6 +377,40 @@ public sealed partial class PrimaryReplica
     }
 
     private static ReplicationException Failed(string what, BlockStatus status) => new(ReplicationFault.Failed, $"{what} failed: {status}");
+
+    /// <summary>The connections that a verify uses beside the link.</summary>
+    private sealed class VerifyConnections(Attachment secondary) : IAsyncDisposable
+    {
+        private IBlockDevice? repairs;
+
+        public IBlockDevice? Checksums { get; private set; }
+
+        /// <summary>The result of the last read of checksums. Null if it timed out.</summary>
+        public BlockStatus? LastRead { get; set; }
+
+        public IBlockDevice Repairs => repairs ?? secondary.Link;
+
+        /// <summary>Reconnects after a failed read, because a read that stays unanswered ends its connection. Hold no lock.</summary>
+        /// <returns>False if the secondary offers no checksums.</returns>
+        public async ValueTask<bool> TryOpenAsync(bool withRepairs)
+        {
+            if (LastRead != BlockStatus.Ok)
+            {
+                await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
+                Checksums = null;
+                Checksums = await secondary.Link.OpenChecksumsAsync(secondary.Stopped);
+            }
+
+            repairs ??= withRepairs ? await secondary.Link.OpenRepairsAsync(secondary.Stopped) : null;
+            return Checksums is not null;
+        }
+
+        public async ValueTask DisposeAsync()
+        {
+            await (repairs?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await (Checksums?.DisposeAsync() ?? ValueTask.CompletedTask);
+        }
+    }
 
     private sealed class VerifyRun(string id, Attachment secondary, long totalBytes, long bytesPerSecond, TimeProvider time)
     {

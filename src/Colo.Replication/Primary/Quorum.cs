@@ -16,7 +16,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     private IReplicationLink? remote;
     private long requests;
 
-    /// <summary>Local calls that bypass the quorum: reads and the periodic flush.</summary>
+    /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
 
     public IReplicationLink? Remote => Volatile.Read(ref remote);

@@ -10,10 +10,10 @@ public sealed partial class SecondaryReplica
 
     /// <summary>Opens the device that the primary of this term writes to. Open one per connection or export.</summary>
     /// <exception cref="StaleTermException">This node has seen a higher term.</exception>
-    public ReplicationTarget OpenTarget(Term term)
+    public ReplicationTarget OpenTarget(Term term, bool isForRepairs = false)
     {
         terms.Refuse(term);
-        return new(this, disk, term);
+        return new(this, disk, term) { IsForRepairs = isForRepairs };
     }
 
     /// <summary>Reads the latest content. The primary uses this if its own disk fails.</summary>
@@ -111,7 +111,8 @@ public sealed partial class SecondaryReplica
                 ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store the metadata before a write at {range}");
         }
 
-        BlockStatus copied = NeedsCopy(range) ? await copyBeforeWrite.CopyAsync(buffers!, range, zeroes) : BlockStatus.Ok;
+        BlockStatus copied =
+            NeedsCopy(range) && !target.IsForRepairs ? await copyBeforeWrite.CopyAsync(buffers!, range, zeroes) : BlockStatus.Ok;
         if (copied == BlockStatus.Ok)
         {
             return !rotation.IsRecordInDoubt || await TryConfirmRecordAsync()
@@ -163,7 +164,10 @@ public sealed partial class SecondaryReplica
         return status;
     }
 
-    private bool Accepts(ReplicationTarget target) => serving == Serving.Replicating && terms.IsCurrent(target.Term) && !target.IsClosed;
+    /// <summary>A repair has its own connection. So it may come from a primary that has not noticed a restart of this replica.</summary>
+    private bool Accepts(ReplicationTarget target) =>
+        serving == Serving.Replicating && terms.IsCurrent(target.Term) && !target.IsClosed
+        && !(target.IsForRepairs && (awaitsAnnouncement || isResyncTarget));
 
     private bool NeedsCopy(BlockRange range) => HoldsCheckpoint && !buffers!.Copied.IsAllSet(range);
 
@@ -202,6 +206,12 @@ public sealed class ReplicationTarget : IBlockDevice
     }
 
     public Term Term { get; }
+
+    /// <summary>
+    /// A write restores what the disk should hold, so the old content is not saved. If the range was not written since the last checkpoint,
+    /// that repairs the checkpoint too.
+    /// </summary>
+    public bool IsForRepairs { get; internal init; }
 
     public long LengthBytes => disk.LengthBytes;
 

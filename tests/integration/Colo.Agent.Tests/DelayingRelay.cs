@@ -26,6 +26,9 @@ internal sealed class DelayingRelay : IAsyncDisposable
 
     public string Address => listener.LocalEndpoint.ToString()!;
 
+    /// <summary>Runs before a new connection reaches the server. Gets the number of earlier connections.</summary>
+    public Func<int, Task>? BeforeConnection { get; init; }
+
     /// <summary>Data has arrived that is still held back.</summary>
     public bool HoldsData => connections.Any(c => c is { HasHeldData: true, Held.Task.IsCompleted: false });
 
@@ -68,6 +71,7 @@ internal sealed class DelayingRelay : IAsyncDisposable
             while (true)
             {
                 TcpClient client = await listener.AcceptTcpClientAsync(stop.Token);
+                await (BeforeConnection?.Invoke(connections.Count) ?? Task.CompletedTask);
                 TcpClient onward = new() { NoDelay = true };
                 await onward.ConnectAsync(server, stop.Token);
                 Connection connection = new();

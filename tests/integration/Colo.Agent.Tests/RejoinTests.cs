@@ -1,3 +1,4 @@
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
@@ -41,6 +42,45 @@ public class RejoinTests
             await Should.ThrowAsync<RpcException>(async () => await pair.A.Client.PrepareAsync(Request(uid, 1, Role.Primary)));
 
         refused.Status.Detail.ShouldContain("is another file");
+    }
+
+    [Fact]
+    public async Task Neither_lost_marks_nor_a_secondary_that_closes_during_the_attach_change_what_a_resync_copies()
+    {
+        await using AgentPair pair = await StartAsync();
+        string uid = await pair.CreateAsync("v");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        string path = Path.Combine(Path.GetDirectoryName(pair.A.DiskPath(uid))!, "lineage.map");
+        byte[] synced = await File.ReadAllBytesAsync(path);
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.A.KillAsync();
+
+        // The writeback of the marks has failed, and Linux has dropped their page.
+        await using (FileStream map = File.OpenWrite(path))
+        {
+            map.Position = LineageMapFile.MapAt;
+            await map.WriteAsync(synced.AsMemory(LineageMapFile.MapAt));
+        }
+
+        await pair.A.StartAsync();
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
+        await using DelayingRelay relay = new(pair.B.ReplicationAddress)
+        {
+            BeforeConnection = earlier =>
+                earlier == 1 ? pair.B.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) }).ResponseAsync : Task.CompletedTask,
+        };
+        (await Should.ThrowAsync<RpcException>(() => AttachAsync(new() { Node = "b", ReplicationAddress = relay.Address })))
+            .Status.Detail.ShouldContain("the lineage of b cannot be read");
+        (await pair.A.StatusAsync(uid)).BytesOutOfSync.ShouldBeLessThan(SizeBytes);
+
+        await pair.B.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
+        await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
+        await AttachAsync(pair.PeerB);
+        await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x11, "0", "64k");
+
+        async Task AttachAsync(Peer peer) =>
+            await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = peer, Wait = true });
     }
 
     [Fact]

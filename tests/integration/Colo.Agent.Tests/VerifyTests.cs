@@ -44,6 +44,22 @@ public class VerifyTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
+    public async Task A_failover_to_the_last_checkpoint_keeps_a_repair_and_discards_later_writes()
+    {
+        string uid = await Pair.CreateAsync("reverted", RecoveryPoint.LastCheckpoint);
+        await Guest.WriteAsync(A.GuestUri(uid), 0x61, "0", "128k");
+        await A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
+        await Guest.WriteAsync(A.GuestUri(uid), 0x62, "64k", "4k");
+        await ChangeBehindAsync(Pair.B.DiskPath(uid), 17, 1);
+        await ChangeBehindAsync(Pair.B.DiskPath(uid), (2 * BlockBytes) - 1, 1);
+        (await VerifyAsync(uid, "first")).DifferentBytes.ShouldBe(2 * BlockBytes);
+
+        await Pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, Pair.RecordTakeover(uid)), Failover = true });
+
+        await Guest.ExpectAsync(Pair.B.GuestUri(uid), 0x61, "0", "128k");
+    }
+
+    [Fact]
     public async Task Equal_disks_show_no_difference_however_busy_the_guest_is()
     {
         string uid = await Pair.CreateAsync("busy");

@@ -1,6 +1,8 @@
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Replication.Tests.Kit;
 using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
@@ -76,6 +78,58 @@ public sealed class ServedAloneTests
         await pair.OpenSecondaryAsync(pair.A);
         await pair.SyncAsync(pair.B, pair.A);
         pair.B.Primary.RolledBackBytes.ShouldBeGreaterThanOrEqualTo(Written);
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task A_loss_that_the_user_accepted_stays_accepted_after_the_next_failover_to_a_third_node()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        LineagePair.Node third = new("c");
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        await pair.KillAsync(pair.A);
+        await pair.PromoteAsync(pair.B, forced: true);
+        await NameAsync(third);
+        await pair.OpenSecondaryAsync(third);
+        await pair.SyncAsync(pair.B, third);
+        await pair.KillAsync(pair.B);
+        await pair.PromoteAsync(third);
+
+        await NameAsync(pair.A);
+        await pair.OpenSecondaryAsync(pair.A);
+        await pair.SyncAsync(third, pair.A);
+
+        pair.A.Disk.Content.ShouldHold(0, 4096, 0);
+
+        async Task NameAsync(LineagePair.Node secondary) =>
+            await pair.Arbiter.TryUpdateAsync(
+                pair.Arbiter.Record, pair.Arbiter.Record with { Secondary = secondary.Name }, CancellationToken.None);
+    }
+
+    [Fact]
+    public async Task A_resync_drops_the_older_content_again_if_a_checked_failover_does_not_follow()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.TimeOfSecondaries = time);
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.A.Primary.WriteAsync(0, 1 << 20, 0x42);
+        await pair.KillAsync(pair.B);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+        await pair.OpenSecondaryAsync(pair.B);
+        pair.B.Epochs.Hidden.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        await pair.B.Secondary.CheckBuffersAsync();
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
+        (await pair.A.Primary.ResyncCompletion).ShouldBeFalse();
+        await pair.DegradedAsync(pair.A);
+        pair.B.Secondary.HoldsOlder.ShouldBeTrue();
+
+        time.Advance(TimeSpan.FromMinutes(1));
+
+        await pair.SyncAsync(pair.A, pair.B);
         pair.ShouldBeEqual();
     }
 

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Blocks;
 using Colo.Replication.Tests.Kit;
 using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Replication.Tests;
 
@@ -119,21 +120,98 @@ public sealed class VerifyTests
     {
         const int sector = 10 << 20;
         await using LineagePair pair = await LineagePair.RunningAsync();
-        pair.B.Secondary.KeepsCheckpoint = false;
-        await pair.A.Primary.CheckpointAsync(One);
         await pair.A.Primary.WriteAsync(sector, 4096, 0x33);
+        await pair.A.Primary.CheckpointAsync(One);
         MemoryDisk spoiled = (isPrimary ? pair.A : pair.B).Disk;
         SpoilUntilWritten(spoiled, sector);
+        pair.B.Disk.Content[sector + 8192] = 1;
         pair.B.Disk.Content[20 << 20] = 1;
 
         VerifyProgress done = await VerifyAsync(pair);
         done.State.ShouldBe(VerifyState.Completed, done.Failure);
         done.RepairedBytes.ShouldBe(4096);
-        done.DifferentBytes.ShouldBe(BlockBytes);
-        done.FirstDifference.ShouldBe(20 << 20);
+        done.DifferentBytes.ShouldBe(2 * BlockBytes);
+        done.FirstDifference.ShouldBe(sector);
         await Eventually.TrueAsync(() => spoiled.Content[sector + 4095] == 0x33, "the sector is written again");
         pair.ShouldBeEqual();
         pair.A.Primary.ServeState.ShouldBe(ServeState.Replicating);
+    }
+
+    [Fact]
+    public async Task A_sector_that_the_secondary_does_not_read_in_time_is_repaired_and_the_comparison_continues()
+    {
+        const int sector = 1 << 20;
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.PeerTimeout = TimeSpan.FromSeconds(1));
+        TaskCompletionSource givenUp = new();
+        pair.B.Disk.Content[sector] = pair.B.Disk.Content[2 * sector] = 1;
+        pair.B.Disk.Gate = (op, offset) => op == "read" && offset == sector ? givenUp.Task : Task.CompletedTask;
+
+        VerifyProgress done = await VerifyAsync(pair);
+
+        givenUp.SetResult();
+        (done.State, done.RepairedBytes, done.DifferentBytes).ShouldBe((VerifyState.Completed, 4096, BlockBytes));
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
+    public async Task A_wanted_verify_stays_wanted_until_everything_was_compared()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.KillAsync(pair.B, withMachine: true);
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+        await pair.OpenSecondaryAsync(pair.B);
+        await pair.B.Lineage.CheckLifeAsync();
+        await pair.SyncAsync(pair.A, pair.B);
+        IBlockDevice? working = pair.Link.Checksums;
+        pair.Link.Checksums = new ChecksumDevice(new MemoryDisk(BlockBytes));
+
+        (await VerifyAsync(pair)).State.ShouldBe(VerifyState.Failed);
+        pair.A.Primary.WantsVerify.ShouldBeTrue();
+
+        pair.Link.Checksums = working;
+        (await VerifyAsync(pair, "again")).State.ShouldBe(VerifyState.Completed);
+        pair.A.Primary.WantsVerify.ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task A_repair_is_refused_by_a_secondary_that_was_restarted_since_the_attach()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.KillAsync(pair.B);
+        await pair.OpenSecondaryAsync(pair.B, starts: false);
+
+        await pair.B.Secondary.OpenTarget(One, isForRepairs: true).WriteAsync(0, 4096, 0x11, BlockStatus.Shutdown);
+
+        pair.B.Lineage.Record.Current.ShouldBe(pair.A.Lineage.Record.Current);
+    }
+
+    [Fact]
+    public async Task A_primary_whose_disk_hangs_during_a_repair_asks_for_a_failover()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        pair.B.Disk.Content[0] = 1;
+        TaskCompletionSource disk = new();
+        int reads = 0;
+        pair.A.Disk.Gate = (op, offset) => op == "read" && offset == 0 && ++reads > 1 ? disk.Task : Task.CompletedTask;
+        await pair.A.Primary.StartVerifyAsync(One, "hung", 0);
+        try
+        {
+            await Eventually.TrueAsync(() => reads > 1, "the block is read under its lock");
+            await Eventually.TrueAsync(
+                () =>
+                {
+                    time.Advance(TimeSpan.FromSeconds(1));
+                    return pair.A.Primary.FailoverReason is not null;
+                },
+                "the primary reports its disk");
+        }
+        finally
+        {
+            disk.SetResult();
+        }
     }
 
     [Fact]

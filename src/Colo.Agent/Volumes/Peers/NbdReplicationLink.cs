@@ -13,7 +13,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
 {
     private const string GenerationPrefix = "generation ";
 
-    /// <summary>For the lineage and checksums. A restarted primary's guest waits this long if the secondary's disk hangs.</summary>
+    /// <summary>For the side exports. A restarted primary's guest waits this long if the secondary's disk hangs.</summary>
     private static readonly TimeSpan SideRequestTimeout = TimeSpan.FromSeconds(10);
 
     private readonly NbdClientDevice device;
@@ -140,11 +140,15 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
     }
 
-    public async ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token)
+    public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => OpenAsync(ReplicationExports.ChecksumsOf(""), token);
+
+    public ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => OpenAsync(ReplicationExports.RepairsOf(""), token);
+
+    private async ValueTask<IBlockDevice?> OpenAsync(string suffix, CancellationToken token)
     {
         try
         {
-            return connectWithSuffix is null ? null : await connectWithSuffix(ReplicationExports.ChecksumsOf(""), token);
+            return connectWithSuffix is null ? null : await connectWithSuffix(suffix, token);
         }
         catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorUnknown)
         {
@@ -153,7 +157,7 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
         }
         catch (NbdClientException e)
         {
-            throw new ReplicationException(ReplicationFault.Failed, $"cannot open the checksums of {PeerNode}: {e.Message}", inner: e);
+            throw new ReplicationException(ReplicationFault.Failed, $"cannot open {suffix} on {PeerNode}: {e.Message}", inner: e);
         }
     }
 

@@ -29,6 +29,8 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     public static string ChecksumsOf(string target) => target + "/checksums";
 
+    public static string RepairsOf(string target) => target + "/repairs";
+
     public static string NameOf(string uid, long term) => string.Create(CultureInfo.InvariantCulture, $"{uid}@{term}");
 
     public void Announce(string uid, long term) => targets[uid] = new(term, null, (_, _) => new("it is not started yet"), null);
@@ -103,7 +105,7 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
 
     private async ValueTask<NbdExportAnswer> FindForAgentAsync(string name, NbdPeer peer, CancellationToken token)
     {
-        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf("") }
+        string suffix = new[] { LineageExport.NameOf(""), ChecksumsOf(""), RepairsOf("") }
             .FirstOrDefault(ending => name.EndsWith(ending, StringComparison.Ordinal)) ?? "";
         name = name[..^suffix.Length];
         int at = name.LastIndexOf('@');
@@ -115,7 +117,9 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
         string uid = name[..at];
         if (!targets.TryGetValue(uid, out Target? target))
         {
-            return NbdExportAnswer.Unknown($"no secondary of volume {uid} on this node");
+            // A primary takes an unknown side export for a feature that this agent lacks. But the secondary may have just been closed.
+            string absent = $"no secondary of volume {uid} on this node";
+            return suffix.Length > 0 ? NbdExportAnswer.RefusedByPolicy(absent) : NbdExportAnswer.Unknown(absent);
         }
 
         if (term != target.Term)

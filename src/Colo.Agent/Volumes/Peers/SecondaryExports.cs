@@ -12,7 +12,9 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
 
     public NbdExport? Checksums { get; init; }
 
-    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums }.OfType<NbdExport>();
+    public NbdExport? Repairs { get; init; }
+
+    public IEnumerable<NbdExport> All => new[] { Target, Plain, Lineage, Checksums, Repairs }.OfType<NbdExport>();
 
     public static SecondaryExports Of(SecondaryOffer secondary, Func<ReplicationTarget, IBlockDevice>? expose)
     {
@@ -29,6 +31,11 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
             })
         {
             Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), new ChecksumDevice(secondary.Disk))
+            {
+                Access = access,
+                TakesOver = false,
+            },
+            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true))
             {
                 Access = access,
                 TakesOver = false,

@@ -49,6 +49,17 @@ public sealed class VerifyScheduleTests
         Action(ended, Now.AddHours(24)).ShouldNotBeNull();
     }
 
+    [Theory]
+    [InlineData(VerifyState.Interrupted, 0, 1)]
+    [InlineData(VerifyState.Failed, 59, 0)]
+    [InlineData(VerifyState.Failed, 60, 1)]
+    public void One_that_the_primary_wants_is_repeated_a_minute_after_a_failure(VerifyState state, int seconds, int actions)
+    {
+        ObservedReplica primary = Given.Primary() with { VerifyBytesPerSecond = Limit, VerifyWanted = true };
+        Plan(Last(Now) with { State = state }, Now.AddSeconds(seconds), Spec(), VolumeIntent.None, primary, Given.Uid, Now)
+            .Actions.Count.ShouldBe(actions);
+    }
+
     [Fact]
     public void An_interval_of_zero_means_only_on_request()
     {

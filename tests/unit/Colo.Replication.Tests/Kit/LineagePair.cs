@@ -31,6 +31,8 @@ public sealed class LineagePair : IAsyncDisposable
     /// <summary>The clock of the primaries.</summary>
     public TimeProvider Time { get; set; } = TimeProvider.System;
 
+    public TimeProvider TimeOfSecondaries { get; set; } = TimeProvider.System;
+
     public sealed class Node(string name)
     {
         public string Name => name;
@@ -95,7 +97,7 @@ public sealed class LineagePair : IAsyncDisposable
             node.Epochs,
             node.Terms,
             ArbiterTerm,
-            TimeProvider.System,
+            TimeOfSecondaries,
             lineage: node.Lineage);
         owned.Add(node.Secondary);
         if (starts)
@@ -107,8 +109,12 @@ public sealed class LineagePair : IAsyncDisposable
     }
 
     public LoopLink NewLink(Node to) =>
-        Link =
-            new LoopLink(to.Secondary.OpenTarget(ArbiterTerm), to.Name) { Peer = to.Secondary, Checksums = new ChecksumDevice(to.Device) };
+        Link = new LoopLink(to.Secondary.OpenTarget(ArbiterTerm), to.Name)
+        {
+            Peer = to.Secondary,
+            Checksums = new ChecksumDevice(to.Device),
+            Repairs = to.Secondary.OpenTarget(ArbiterTerm, isForRepairs: true),
+        };
 
     public async Task AttachAsync(Node from, Node to, AttachMode mode, Action<LoopLink>? before = null)
     {

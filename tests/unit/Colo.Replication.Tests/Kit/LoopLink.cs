@@ -62,6 +62,12 @@ public sealed class LoopLink(IBlockDevice target, string peerNode) : IReplicatio
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new(Checksums);
 
+    /// <summary>Null if the secondary offers no target for repairs.</summary>
+    public IBlockDevice? Repairs { get; init; }
+
+    public ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) =>
+        new(Repairs is null ? null : new LoopLink(Repairs, peerNode) { Fault = Fault, Gate = Gate });
+
     /// <summary>Called when gathered requests are to be sent.</summary>
     public Action? Pushed { get; set; }
 
