@@ -15,7 +15,8 @@ internal sealed class FiberExports(INbdExportProvider inner, bool showsLineage, 
 
     public ValueTask<NbdExportAnswer> FindAsync(string name, NbdPeer peer, CancellationToken cancellationToken)
     {
-        if (!showsLineage && name.EndsWith(LineageExport.NameOf(""), StringComparison.Ordinal))
+        if (!showsLineage && (name.EndsWith(LineageExport.NameOf(""), StringComparison.Ordinal)
+            || name.EndsWith(ReplicationExports.RepairsOf(""), StringComparison.Ordinal)))
         {
             return new(NbdExportAnswer.Unknown("it keeps no lineage"));
         }

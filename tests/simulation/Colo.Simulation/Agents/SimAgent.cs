@@ -44,6 +44,8 @@ internal sealed class SimAgent
 
     public SimProcess Process => parts.Process;
 
+    public ReplicationExports Exports => parts.Exports;
+
     public SimFronts Fronts => parts.Fronts;
 
     public Replica Volume { get; private set; }

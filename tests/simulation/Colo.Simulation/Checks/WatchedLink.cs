@@ -15,7 +15,13 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
 
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
+        parts.Machine.BeforeLineageRead?.Invoke();
         report = await base.ReadLineageAsync(token);
+        if (report is null && parts.Profile.KeepsLineage)
+        {
+            parts.World.Violated(new("10 a lineage is never overlooked", $"{parts.Node} takes {PeerNode} for an agent without a lineage"));
+        }
+
         hasLineage = report is { Record: var record } && (!record.Current.IsNone || record.History.Count > 0);
         return report;
     }

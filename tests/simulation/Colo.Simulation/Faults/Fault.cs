@@ -81,6 +81,12 @@ internal enum FaultKind
     /// <summary>A degraded primary cannot sync its dirty map when it shuts down.</summary>
     MapFailsAtStop,
 
+    /// <summary>A writeback of a degraded primary's dirty map fails. The agent is killed before a sync reports that.</summary>
+    MapWritebackFails,
+
+    /// <summary>The secondary is closed after a restarted primary has connected, and before it reads the lineage.</summary>
+    ClosedDuringAttach,
+
     /// <summary>The primary cannot write its lineage, and then loses its connection to the secondary.</summary>
     LineageFails,
 

@@ -77,7 +77,7 @@ internal sealed partial class Injector
     }
 
     /// <summary>
-    /// Corrupts the map of a degraded primary. Only agents are killed. A power loss would cause a copy of all hot extents, which would hide
+    /// Corrupts the map of a degraded primary. Its agent stops in order. A crash would cause a copy of all hot extents, which would hide
     /// the lost bits.
     /// </summary>
     private Action RotMapInUse(Fault fault, Machine primary, Machine secondary)
@@ -89,9 +89,16 @@ internal sealed partial class Injector
             {
                 if (!isOver && primary.IsRunning && primary.Lineage is not null)
                 {
-                    power.Kill(primary);
-                    damage.Rot(FaultKind.MapRots, primary, dice);
-                    power.StartAgent(primary);
+                    Stop(primary, () =>
+                    {
+                        if (primary.Lineage is not null)
+                        {
+                            damage.Rot(FaultKind.MapRots, primary, dice);
+                        }
+
+                        power.StartAgent(secondary);
+                    });
+                    return;
                 }
 
                 power.StartAgent(secondary);

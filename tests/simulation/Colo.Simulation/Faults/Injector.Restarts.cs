@@ -28,6 +28,8 @@ internal sealed partial class Injector
             FaultKind.RecopyInterrupted => InterruptRecopy(primary, secondary, guest),
             FaultKind.ResyncOutlastsLog => StallResync(primary, secondary, guest),
             FaultKind.LineageFails => FailLineage(primary, secondary),
+            FaultKind.MapWritebackFails => FailMapWriteback(primary, secondary),
+            FaultKind.ClosedDuringAttach => CloseDuringAttach(primary, secondary),
             _ => FailMapAtStop(primary, secondary, guest),
         };
     }
@@ -128,6 +130,44 @@ internal sealed partial class Injector
             });
         });
         return Nothing;
+    }
+
+    private Action FailMapWriteback(Machine primary, Machine secondary)
+    {
+        power.Kill(secondary);
+        Later(StepTime, () =>
+        {
+            if (primary.IsRunning)
+            {
+                power.Kill(primary);
+                primary.Lineage?.DropUnsyncedMarks();
+                power.StartAgent(primary);
+            }
+
+            power.StartAgent(secondary);
+        });
+        return Nothing;
+    }
+
+    /// <summary>A stopping agent removes its exports first, and closes its listener last.</summary>
+    private Action CloseDuringAttach(Machine primary, Machine secondary)
+    {
+        primary.BeforeLineageRead = () =>
+        {
+            primary.BeforeLineageRead = null;
+            if (secondary is { IsRunning: true, State: { } state, Agent: SimAgent agent })
+            {
+                agent.Exports.Remove(state.Spec.Uid);
+                world.Engine.After(TimeSpan.FromMilliseconds(200), () =>
+                {
+                    power.Kill(secondary);
+                    power.StartAgent(secondary);
+                });
+            }
+        };
+        power.Kill(primary);
+        power.StartAgent(primary);
+        return () => primary.BeforeLineageRead = null;
     }
 
     /// <summary>Shuts the agent down in order, and starts it again after <paramref name="whileDown"/>.</summary>

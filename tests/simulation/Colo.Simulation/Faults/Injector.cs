@@ -70,7 +70,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         world.Verifies.Heal(machine);
         RestartAfterFailedFlush(machine);
         machine.Disk.Clear();
-        (machine.AnnouncementDelay, machine.BeforeRemoteFlush) = (TimeSpan.Zero, null);
+        (machine.AnnouncementDelay, machine.BeforeRemoteFlush, machine.BeforeLineageRead) = (TimeSpan.Zero, null, null);
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
@@ -288,6 +288,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
                 or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails
+                or FaultKind.MapWritebackFails or FaultKind.ClosedDuringAttach
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));
             case FaultKind.ReadsFail:

@@ -24,6 +24,7 @@ internal static class Schedule
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
+        FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -114,6 +115,8 @@ internal static class Schedule
         Add("scarce buffers", 0.2, FaultKind.BuffersScarce, length * 0.5, (0, 0));
         Add("failed epoch records", 0.2, FaultKind.EpochRecordFails, length * 0.7, (2, 20));
         AddGrowths(seed, length, faults);
+        Add("failed writebacks of the map", 0.15, FaultKind.MapWritebackFails, length * 0.6, (0, 0));
+        Add("closed secondaries", 0.15, FaultKind.ClosedDuringAttach, length * 0.6, (4, 8));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

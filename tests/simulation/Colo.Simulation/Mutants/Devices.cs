@@ -102,6 +102,8 @@ internal static class Links
     /// <summary>Drops the repair writes of a verify. They are recognized by their size, which no guest write has.</summary>
     public sealed class NoRepair(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
     {
+        public override ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => new((IBlockDevice?)null);
+
         public override ValueTask<BlockStatus> WriteAsync(
             long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
             source.Length == ChecksumDevice.BlockBytes && parts.World.Machine(PeerNode).Medium is { Rotten.Count: > 0 }

@@ -58,6 +58,8 @@ internal abstract class WrappedLink(IReplicationLink inner) : WrappedDevice(inne
     public virtual ValueTask<BlockStatus> CheckpointAsync(long epoch) => inner.CheckpointAsync(epoch);
 
     public ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => inner.OpenChecksumsAsync(token);
+
+    public virtual ValueTask<IBlockDevice?> OpenRepairsAsync(CancellationToken token) => inner.OpenRepairsAsync(token);
 }
 
 internal abstract class WrappedOverlay(IOverlayDevice inner) : WrappedDevice(inner), IOverlayDevice

@@ -110,6 +110,8 @@ internal sealed class LineageFiles
         synced = syncs;
     }
 
+    public void DropUnsyncedMarks() => durable.CopyTo(map, 0);
+
     /// <summary>Erases the bits of one sector of the map. If no bit is set, flips one.</summary>
     public void RotMap(Dice dice)
     {

@@ -56,6 +56,8 @@ internal sealed class Machine(string node)
 
     public Action? BeforeRemoteFlush { get; set; }
 
+    public Action? BeforeLineageRead { get; set; }
+
     public SimAgent? Agent { get; set; }
 
     public SimProcess? Process => Agent?.Process;
