@@ -34,7 +34,7 @@ public class ResyncTests
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await CreateAsync(pair, "killed", bytesPerSecond: 4 << 20);
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x31, "0", "128M");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x31, "16M", "24M");
         await pair.B.KillAsync();
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x32, "16M", "24M");
         await pair.A.KillAsync();
