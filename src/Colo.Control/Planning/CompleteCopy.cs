@@ -33,5 +33,6 @@ internal static class CompleteCopy
 
     private static bool IsUnfilled(VolumeRecord record, ObservedReplica copy) =>
         copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 }
-        || (copy is { Connected: false, Content.Length: 0, FormerContents.Count: 0 } && record.SecondaryState != SecondaryState.InSync);
+        || (copy is { Connected: false, HoldsOlder: false, Content.Length: 0, FormerContents.Count: 0 }
+            && record.SecondaryState != SecondaryState.InSync);
 }

@@ -23,7 +23,10 @@ public sealed record LineageRecord
     /// <summary>The generation since which the dirty map has every changed grain. None if no map is kept.</summary>
     public GenerationId Base { get; init; }
 
-    /// <summary>The generation that a resync is copying here. Until it ends, the disk is a mixture of both.</summary>
+    /// <summary>
+    /// The generation that a resync is copying here. Until it ends, the disk is a mixture of both. If the resync was not announced, this is
+    /// a random ID and <see cref="Current"/> is none.
+    /// </summary>
     public GenerationId Target { get; init; }
 
     /// <summary>The generation of each other copy at its last attach, latest first. Its node may return after years.</summary>
@@ -165,4 +168,10 @@ public sealed record LineageAnnouncement(
 
     /// <summary>The copies on other nodes that the primary knows about. An older agent sends none.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
+
+    /// <summary>The state that the secondary had reported. The announcement holds for no other. An older agent sends none.</summary>
+    public ReportedState? Reported { get; init; }
 }
+
+/// <summary>The <see cref="LineageRecord.Life"/> and <see cref="LineageRecord.Writes"/> of a report.</summary>
+public sealed record ReportedState(string Life, long Writes);

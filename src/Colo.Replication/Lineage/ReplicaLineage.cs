@@ -61,11 +61,12 @@ public sealed class ReplicaLineage
     }
 
     /// <summary>Erases the current generation, because the disk changes without tracking (an older agent, a restored file).</summary>
-    public ValueTask ForgetAsync() => ChangeAsync(async () =>
+    /// <param name="isResyncing">The change is a resync, so the disk is inconsistent until <see cref="CompleteResyncAsync"/>.</param>
+    public ValueTask ForgetAsync(bool isResyncing = false) => ChangeAsync(async () =>
     {
         await WriteAsync(record.Begin(default).GiveUpMissingWrites() with
         {
-            Base = default, Target = default, Attached = false, Suspects = [], AtRisk = [],
+            Base = default, Target = isResyncing ? newGeneration() : default, Attached = false, Suspects = [], AtRisk = [],
         });
         await EndMapAsync();
         await Activity.ClearAsync();
@@ -256,7 +257,7 @@ public sealed class ReplicaLineage
         if (plan == AttachPlan.Rejoin)
         {
             await WriteAsync(next);
-            return Announcement(node, next.Current, isEqual: true);
+            return Announcement(node, peer, next.Current, isEqual: true);
         }
 
         bool isNamed = !record.Base.IsNone && plan != AttachPlan.Full;
@@ -294,7 +295,7 @@ public sealed class ReplicaLineage
 
         await map.SyncAsync();
         await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [] });
-        return Announcement(node, from, plan == AttachPlan.Equal);
+        return Announcement(node, peer, from, plan == AttachPlan.Equal);
     });
 
     /// <summary>
@@ -330,7 +331,7 @@ public sealed class ReplicaLineage
     internal ValueTask SyncMarksAsync() => map.SyncAsync();
 
     /// <summary>Stores the primary's announcement on the secondary.</summary>
-    /// <exception cref="ReplicationException">The primary has announced a newer state before.</exception>
+    /// <exception cref="ReplicationException">The primary has announced a newer state before, or this copy has changed.</exception>
     internal ValueTask AcceptAnnouncementAsync(LineageAnnouncement announcement) => ChangeAsync(async () =>
     {
         if (record.HasSeenNewer(announcement.PrimaryNode, announcement.PrimaryCopy, announcement.PrimaryWrites))
@@ -339,6 +340,13 @@ public sealed class ReplicaLineage
                 ReplicationFault.Unrelated,
                 $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, "
                 + $"but was already at {record.PeerWrites}: it was restored from an old copy");
+        }
+
+        // The announcement has its own connection, so it can reach a copy that was rebuilt, restored or rebooted since its report.
+        if (announcement.Reported is { } reported && reported != new ReportedState(life, record.Writes))
+        {
+            throw new ReplicationException(
+                ReplicationFault.WrongState, "this copy has changed since the primary read its lineage. The attach must be repeated");
         }
 
         await WriteAsync(record.Begin(announcement.IsEqual ? announcement.To : announcement.From).WithHistoryOf(announcement) with
@@ -370,7 +378,8 @@ public sealed class ReplicaLineage
     {
         if (!record.Target.IsNone)
         {
-            await WriteAsync(record.Begin(record.Target) with { Target = default });
+            // After an unannounced resync, the primary continues to write without tracking.
+            await WriteAsync(record.Begin(record.Current.IsNone ? default : record.Target) with { Target = default });
         }
     });
 
@@ -379,6 +388,8 @@ public sealed class ReplicaLineage
     {
         if (record.Current.IsNone)
         {
+            // No map can be kept without a generation. The older content still ends an unannounced resync.
+            await (record.Target.IsNone ? ValueTask.CompletedTask : WriteAsync(record with { Target = default }));
             return;
         }
 
@@ -392,11 +403,12 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(newGeneration()) with { Base = record.Base.IsNone ? record.Current : record.Base, Target = default });
     });
 
-    private LineageAnnouncement Announcement(string node, GenerationId from, bool isEqual) =>
+    private LineageAnnouncement Announcement(string node, LineageReport? peer, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
         {
             ForcedTerm = record.ForcedTerm,
             PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,
+            Reported = peer is null ? null : new(peer.Record.Life, peer.Record.Writes),
         };
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)

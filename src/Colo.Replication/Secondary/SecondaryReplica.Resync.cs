@@ -101,7 +101,7 @@ public sealed partial class SecondaryReplica
     {
         try
         {
-            await (lineage?.ForgetAsync() ?? ValueTask.CompletedTask);
+            await (lineage?.ForgetAsync(IsResyncing) ?? ValueTask.CompletedTask);
             awaitsAnnouncement = false;
             return true;
         }
@@ -127,6 +127,9 @@ public sealed partial class SecondaryReplica
         try
         {
             await lineage!.CompleteResyncAsync();
+
+            // If the checkpoint still fails, a primary without a lineage begins another resync. Its first write must store that again.
+            awaitsAnnouncement |= lineage.Record.Current.IsNone;
         }
         catch (IOException e)
         {

@@ -50,6 +50,18 @@ public sealed class LineageFilesTests : IDisposable
     }
 
     [Fact]
+    public void An_announcement_names_the_reported_state_unless_an_older_agent_sent_it()
+    {
+        LineageAnnouncement sent = new(new(1), GenerationId.New(), GenerationId.New(), false, "a", 9) { Reported = new("life", 4) };
+        byte[] json = LineageJson.Write(sent);
+        JsonObject older = JsonNode.Parse(json)!.AsObject();
+        (older.Remove("reportedLife") && older.Remove("reportedWrites")).ShouldBeTrue();
+
+        LineageJson.ReadAnnouncement(json).Reported.ShouldBe(sent.Reported);
+        LineageJson.ReadAnnouncement(JsonSerializer.SerializeToUtf8Bytes(older)).Reported.ShouldBeNull();
+    }
+
+    [Fact]
     public async Task The_map_of_another_volume_is_rejected()
     {
         using TempDirectory replica = new();

@@ -13,6 +13,7 @@ public sealed class MutantTests(ITestOutputHelper output)
     {
         ["acknowledged-before-the-arbiter"] = 3,
         ["adopted-holes-are-data"] = 13,
+        ["announced-to-any-copy"] = 70,
         ["consumers-former-connection-not-cut"] = 801,
         ["dead-guests-late-writes-taken"] = 46,
         ["deleted-without-consent"] = 3,
@@ -36,6 +37,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["smaller-copy-serves"] = 11,
         ["stale-promoted"] = 2,
         ["torn-map-trusted"] = 141,
+        ["unannounced-resync-forgotten"] = 793,
         ["unknown-taken-for-known"] = 94,
         ["verify-repairs-nothing"] = 123,
         ["verify-skips-local-flush"] = 63,

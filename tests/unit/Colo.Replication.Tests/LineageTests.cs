@@ -510,6 +510,69 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public async Task A_copy_that_was_rebuilt_since_its_report_rejects_the_announcement_and_gets_a_full_resync()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(8 * Extent, 4096, 0x11);
+        await pair.A.Primary.FlushAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        LineageAnnouncement late = await pair.A.Lineage.BeginAttachAsync(AttachPlan.Bitmap, "a", "b", pair.B.Secondary.ReportLineage());
+
+        await pair.KillAsync(pair.B, withMachine: true);
+        (pair.B.Store, pair.B.Epochs) = (new(), new(LineagePair.LengthBytes));
+        await pair.B.Disk.WriteAsync(8 * Extent, 4096, 0);
+        await pair.OpenSecondaryAsync(pair.B);
+        Exception? refusal = await Record.ExceptionAsync(async () => await pair.B.Secondary.AnnounceAsync(late));
+
+        await pair.SyncAsync(pair.A, pair.B);
+        pair.A.Primary.ResyncProgress!.Mode.ShouldBe(AttachMode.Full);
+        pair.ShouldBeEqual();
+        refusal.ShouldBeOfType<ReplicationException>().Message.ShouldContain("has changed since");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_reboot_the_target_of_an_unannounced_resync_is_promoted_only_if_the_resync_had_ended(bool hasEnded)
+    {
+        await using LineagePair pair = await UnannouncedResyncAsync();
+        if (hasEnded)
+        {
+            await pair.B.Secondary.CheckpointAsync(new(1));
+            await pair.B.Secondary.OpenTarget(new(1)).WriteAsync(0, 4096, 0x33);
+        }
+
+        await pair.KillAsync(pair.B, withMachine: true);
+        await pair.OpenSecondaryAsync(pair.B, filling: false, starts: !hasEnded);
+
+        pair.B.Lineage.Record.Current.IsNone.ShouldBeTrue();
+        pair.B.Secondary.PromotionRefusal(RecoveryPoint.LatestWrite)
+            .ShouldBe(hasEnded ? null : "the secondary cannot be promoted while it is being resynced");
+    }
+
+    [Fact]
+    public async Task The_target_of_an_unannounced_resync_can_return_to_its_older_content()
+    {
+        await using LineagePair pair = await UnannouncedResyncAsync();
+        await pair.PromoteAsync(pair.B, RecoveryPoint.LastCheckpoint, forced: true);
+        await pair.B.Primary.ShouldHoldAsync(0, 8192, 0x11);
+    }
+
+    /// <summary>A primary without a lineage has overwritten half of what B held.</summary>
+    private static async Task<LineagePair> UnannouncedResyncAsync()
+    {
+        LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 8192, 0x11);
+        await pair.KillAsync(pair.A);
+        await pair.KillAsync(pair.B);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+        await pair.OpenSecondaryAsync(pair.B);
+        await pair.B.Secondary.OpenTarget(new(1)).WriteAsync(0, 4096, 0x22);
+        return pair;
+    }
+
+    [Fact]
     public async Task A_resync_target_can_return_to_its_older_content()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

@@ -22,7 +22,8 @@ internal static class LineageJson
         new StoredAnnouncement(
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
-            message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm),
+            message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm,
+            message.Reported?.Life, message.Reported?.Writes ?? 0),
         LineageJsonContext.Default.StoredAnnouncement);
 
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
@@ -40,6 +41,7 @@ internal static class LineageJson
                 PrimaryCopy = new(message.PrimaryCopy),
                 Losses = new(message.CacheLosses, message.LastUnrecoveredLoss),
                 Guests = FromStored(message.Guests),
+                Reported = message.ReportedLife is { } life ? new(life, message.ReportedWrites) : null,
             }
             : throw new JsonException("an announcement needs a term, a node, a generation ID and a history of limited length");
     }
@@ -200,7 +202,8 @@ internal sealed record StoredCopy(string Node, Guid Content);
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
     IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
-    long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0);
+    long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
+    string? ReportedLife = null, long ReportedWrites = 0);
 
 internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token);
 

@@ -53,31 +53,53 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
 
     public override async ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
     {
-        if (!parts.Process.IsDead)
+        if (!parts.Process.IsDead && parts.Machine.BeforeAnnouncement?.Invoke() is { Ticks: > 0 } stall)
         {
-            hasBegun = true;
-            parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
-            parts.World.Ancestry.Begins(
-                parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
-            if (announcement.IsEqual)
-            {
-                parts.World.Forced.Rejoins(PeerNode);
-            }
-            else
-            {
-                parts.World.Forced.ResyncBegins(parts.Machine, parts.World.Machine(PeerNode), report);
-            }
-
-            parts.World.Clearing.Attached(parts.Machine, PeerNode);
+            await parts.Process.Time.DelayAsync(stall);
         }
 
-        await base.AnnounceAsync(announcement, token);
+        // The primary cannot know that the copy was replaced since its report. That is a violation only if the new copy accepts.
+        if (parts.World.Machine(PeerNode).State?.Generation == report?.Record.Life)
+        {
+            Begin(announcement);
+            await base.AnnounceAsync(announcement, token);
+        }
+        else
+        {
+            parts.Coverage.Count("case:an announcement is sent to a replaced copy");
+            await base.AnnounceAsync(announcement, token);
+            Begin(announcement);
+        }
+
         parts.Machine.Attaches++;
         parts.World.Machine(PeerNode).Attaches++;
         if (parts.Machine.AnnouncementDelay > TimeSpan.Zero)
         {
             await parts.Process.Time.DelayAsync(parts.Machine.AnnouncementDelay);
         }
+    }
+
+    private void Begin(LineageAnnouncement announcement)
+    {
+        if (parts.Process.IsDead)
+        {
+            return;
+        }
+
+        hasBegun = true;
+        parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
+        parts.World.Ancestry.Begins(
+            parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
+        if (announcement.IsEqual)
+        {
+            parts.World.Forced.Rejoins(PeerNode);
+        }
+        else
+        {
+            parts.World.Forced.ResyncBegins(parts.Machine, parts.World.Machine(PeerNode), report);
+        }
+
+        parts.World.Clearing.Attached(parts.Machine, PeerNode);
     }
 
     /// <summary>Nothing is announced to a secondary without a lineage.</summary>

@@ -75,6 +75,9 @@ internal enum FaultKind
     /// <summary>The attach of a restarted primary takes longer than the primary waits for its secondary.</summary>
     RejoinSlow,
 
+    /// <summary>A primary stalls between reading the lineage and announcing. A new leader rebuilds the secondary meanwhile.</summary>
+    RebuiltDuringAttach,
+
     /// <summary>A former primary with unacknowledged writes restarts in order, before the new primary has attached it.</summary>
     FormerPrimaryRestarted,
 

@@ -1,4 +1,6 @@
 using Colo.Simulation.Agents;
+using Colo.Simulation.Control;
+using Colo.Simulation.Engine;
 using Colo.Simulation.Guests;
 using Colo.Simulation.World;
 
@@ -22,6 +24,7 @@ internal sealed partial class Injector
         return fault.Kind switch
         {
             FaultKind.RejoinSlow => RejoinSlowly(fault, primary),
+            FaultKind.RebuiltDuringAttach => RebuildDuringAttach(fault, primary, secondary),
             FaultKind.FormerPrimaryRestarted => RestartFormerPrimary(primary, secondary, guest),
             FaultKind.WritebackFailsOnSecondary => RecopyFromFailedDisk(primary, secondary, guest),
             FaultKind.DiskFailsDuringResync => FailDiskDuringResync(primary, secondary),
@@ -40,6 +43,45 @@ internal sealed partial class Injector
         power.Kill(primary);
         power.StartAgent(primary);
         return () => primary.AnnouncementDelay = TimeSpan.Zero;
+    }
+
+    private Action RebuildDuringAttach(Fault fault, Machine primary, Machine secondary)
+    {
+        primary.BeforeAnnouncement = () =>
+        {
+            primary.BeforeAnnouncement = null;
+            if (damage.IsReliedOn(secondary) || !damage.CanRot(FaultKind.ActivityRots, secondary) || !secondary.IsRunning
+                || world.Operator!.Process.IsDead)
+            {
+                return TimeSpan.Zero;
+            }
+
+            Later(TimeSpan.Zero, () =>
+            {
+                power.Kill(secondary);
+                damage.Rot(FaultKind.ActivityRots, secondary, dice);
+                power.StartAgent(secondary);
+
+                // A leader that is killed would cancel its call.
+                Later(StepTime * 2, PauseLeader(fault));
+            });
+            return StepTime;
+        };
+        world.Network.Break(primary.Node, secondary.Node);
+        return () => primary.BeforeAnnouncement = null;
+    }
+
+    private Action PauseLeader(Fault fault)
+    {
+        SimProcess former = world.Operator!.Process;
+        former.Pause();
+        formerLeaders.Add(former);
+        world.Operator = SimOperator.Start(world);
+        return () =>
+        {
+            former.Continue();
+            world.Engine.After(fault.Chance * TimeSpan.FromSeconds(1), former.Kill);
+        };
     }
 
     private Action RestartFormerPrimary(Machine primary, Machine secondary, Guest guest)

@@ -71,6 +71,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         RestartAfterFailedFlush(machine);
         machine.Disk.Clear();
         (machine.AnnouncementDelay, machine.BeforeRemoteFlush, machine.BeforeLineageRead) = (TimeSpan.Zero, null, null);
+        machine.BeforeAnnouncement = null;
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
@@ -288,7 +289,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return FailWriteback(fault, world.Machine(written.Primary));
             case FaultKind.WritebackFailsOnSecondary or FaultKind.RejoinSlow or FaultKind.FormerPrimaryRestarted or FaultKind.MapFailsAtStop
                 or FaultKind.DiskFailsDuringResync or FaultKind.RecopyInterrupted or FaultKind.ResyncOutlastsLog or FaultKind.LineageFails
-                or FaultKind.MapWritebackFails or FaultKind.ClosedDuringAttach
+                or FaultKind.MapWritebackFails or FaultKind.ClosedDuringAttach or FaultKind.RebuiltDuringAttach
                 when world.Arbiter.Record is { } restarted:
                 return BeginRestart(fault, world.Machine(restarted.Primary));
             case FaultKind.ReadsFail:
@@ -365,15 +366,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 world.Operator.Process.Kill();
                 return () => world.Operator = SimOperator.Start(world);
             case FaultKind.OperatorPaused when !world.Operator!.Process.IsDead:
-                SimProcess former = world.Operator.Process;
-                former.Pause();
-                formerLeaders.Add(former);
-                world.Operator = SimOperator.Start(world);
-                return () =>
-                {
-                    former.Continue();
-                    world.Engine.After(fault.Chance * TimeSpan.FromSeconds(1), former.Kill);
-                };
+                return PauseLeader(fault);
             case FaultKind.PoolMissing when machine.IsRunning && machine.State is not null && !unmounted.ContainsKey(machine):
                 power.Kill(machine);
                 unmounted[machine] = machine.Unmount();

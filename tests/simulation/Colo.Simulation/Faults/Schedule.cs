@@ -24,7 +24,7 @@ internal static class Schedule
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
-        FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach,
+        FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -117,6 +117,7 @@ internal static class Schedule
         AddGrowths(seed, length, faults);
         Add("failed writebacks of the map", 0.15, FaultKind.MapWritebackFails, length * 0.6, (0, 0));
         Add("closed secondaries", 0.15, FaultKind.ClosedDuringAttach, length * 0.6, (4, 8));
+        Add("rebuilds during an attach", 0.1, FaultKind.RebuiltDuringAttach, length * 0.4, (8, 12));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -73,6 +73,13 @@ internal static class Lineages
             (await base.ReadAsync()) is var record && record.Current.IsNone ? record : record with { Term = Above };
     }
 
+    /// <summary>Does not store that a primary without a lineage has begun a resync.</summary>
+    public sealed class UnannouncedResyncNotStored(ILineageStore inner) : WrappedLineage(inner)
+    {
+        public override async ValueTask<LineageRecord> ReadAsync() =>
+            (await base.ReadAsync()) is var record && record.Current.IsNone ? record with { Target = default } : record;
+    }
+
     /// <summary>Clears a bit when its grain is sent, before it is durable.</summary>
     public sealed class ClearsEarly(IReplicationLink inner, AgentParts parts, Func<ILineageStore?> store) : WrappedLink(inner)
     {
@@ -109,6 +116,19 @@ internal static class Lineages
 /// <summary>Falsifies the lineage that the secondary reports.</summary>
 internal sealed class MisreadLineage(IReplicationLink inner, Func<LineageReport, LineageReport> misread) : WrappedLink(inner)
 {
+    private LineageReport? real;
+
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token) =>
-        await base.ReadLineageAsync(token) is { } report ? misread(report) : null;
+        (real = await base.ReadLineageAsync(token)) is { } report ? misread(report) : null;
+
+    /// <summary>Names the real report, because the secondary would reject any other.</summary>
+    public override ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) =>
+        base.AnnounceAsync(announcement with { Reported = new(real!.Record.Life, real.Record.Writes) }, token);
+}
+
+/// <summary>An announcement does not name the report, so any copy accepts it.</summary>
+internal sealed class AnnouncesToAnyCopy(IReplicationLink inner) : WrappedLink(inner)
+{
+    public override ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) =>
+        base.AnnounceAsync(announcement with { Reported = null }, token);
 }

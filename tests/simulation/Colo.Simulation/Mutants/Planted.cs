@@ -77,6 +77,8 @@ internal static class Planted
         ["extent-not-logged"] = () => new OnLineage((store, _) => new Lineages.NotLogged(store)),
         ["torn-map-trusted"] = () => new OnLineage((store, parts) => new Lineages.TornMapTrusted(store, parts)),
         ["lineage-term-unchecked"] = () => new OnLineage((store, _) => new Lineages.TermUnchecked(store)),
+        ["unannounced-resync-forgotten"] = () => new OnLineage((store, _) => new Lineages.UnannouncedResyncNotStored(store)),
+        ["announced-to-any-copy"] = () => new OnLink((link, _) => new AnnouncesToAnyCopy(link)),
         ["bit-cleared-early"] = () => new ClearsEarly(),
         ["generation-kept"] = () => new KeepsGeneration(),
         ["unknown-taken-for-known"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>

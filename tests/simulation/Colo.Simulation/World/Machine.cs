@@ -54,6 +54,9 @@ internal sealed class Machine(string node)
     /// <summary>Delays the answer to an announcement of this primary.</summary>
     public TimeSpan AnnouncementDelay { get; set; }
 
+    /// <summary>Called before this primary sends an announcement. Returns how long it stalls.</summary>
+    public Func<TimeSpan>? BeforeAnnouncement { get; set; }
+
     public Action? BeforeRemoteFlush { get; set; }
 
     public Action? BeforeLineageRead { get; set; }
