@@ -12,7 +12,10 @@ internal static class RecordRecovery
     /// <summary>A former leader that wakes up exits within this time. It may not know of a failover to the secondary.</summary>
     private static readonly TimeSpan FormerLeaderTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>An unreachable node may have begun some terms that no other node has seen. A forced rebuild skips this many.</summary>
+    /// <summary>
+    /// A forced rebuild skips this many terms, because unreachable nodes may have begun some that no other node has seen. It is a margin.
+    /// Only the lost record and those nodes counted the terms, so no exact bound is known.
+    /// </summary>
     private const long UnseenTerms = 100;
 
     /// <summary>True if the stored record is older than the known one, or was edited. Only removing InSync is a harmless edit.</summary>
