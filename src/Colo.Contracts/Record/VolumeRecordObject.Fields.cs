@@ -18,6 +18,9 @@ public sealed partial class VolumeRecordObject
     private const string MinSizeBytes = "minSizeBytes";
     private const string Fill = "recordFill";
 
+    /// <summary>Not a part of the record.</summary>
+    private const string Phase = "phase";
+
     /// <summary>The fields of the status that hold the record. No other class may write them.</summary>
     public static IReadOnlySet<string> FieldNames { get; } =
         new HashSet<string>

@@ -70,6 +70,12 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         ArgumentNullException.ThrowIfNull(next);
         Require(next.Uid == uid && next.Term >= expected.Term, next);
         JsonObject fields = ToFields(Checked(next, Math.Max(expected.Revision + 1, next.Revision)));
+        if (next.Term > expected.Term && next.Primary != expected.Primary)
+        {
+            // A failover writes the record before the rest of the status. The new primary must not appear with the former one's phase.
+            fields[Phase] = nameof(VolumePhase.FailingOver);
+        }
+
         V1Patch tested = new(TestedPatch(uid, expected, fields).ToJsonString(), V1Patch.PatchType.JsonPatch);
         return await PatchAsync(tested, token) is { } changed
             ? new(true, Parse(changed).Record)

@@ -92,6 +92,19 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     }
 
     [Fact]
+    public async Task The_write_that_changes_the_primary_also_sets_the_phase()
+    {
+        VolumeRecord record = (await store.TryCreateAsync(First, None)).Current!;
+
+        record = (await store.TryReplaceAsync(record, record with { SecondaryState = SecondaryState.Stale }, None)).Current!;
+        (await PhaseAsync()).ShouldBeNull();
+        await store.TryReplaceAsync(record, record.TakenOver("b", SecondaryState.InSync), None);
+        (await PhaseAsync()).ShouldBe("FailingOver");
+
+        async Task<string?> PhaseAsync() => (string?)(await VolumeObjects.GetAsync(kube.Admin, @namespace, Name))["status"]!["phase"];
+    }
+
+    [Fact]
     public async Task Of_two_racing_writers_exactly_one_wins_every_time()
     {
         using k8s.Kubernetes otherClient = VolumeObjects.Client(kube.Server.AdminKubeconfig);
