@@ -29,6 +29,9 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
     /// <summary>Far longer than any recovery takes, even on a busy machine.</summary>
     private static readonly TimeSpan RecoveryTimeout = TimeSpan.FromSeconds(180);
 
+    /// <summary>The checks run several programs, which must leave the cores to a recovery.</summary>
+    private static readonly TimeSpan CheckAgainAfter = TimeSpan.FromSeconds(1);
+
     private readonly Guests guests = new(new WriteJournal(Slots, (ulong)plan.Seed + 1));
     private readonly Report report = new();
 
@@ -53,10 +56,10 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         long start = Stopwatch.GetTimestamp();
         try
         {
-            await ProtectedAsync(testbed, watch, token);
+            ObservedStatus record = await ProtectedAsync(testbed, token);
             for (int round = plan.First; round < plan.First + plan.Rounds && Stopwatch.GetElapsedTime(start) < plan.Begin; round++)
             {
-                await RunRoundAsync(round, testbed, watch, injector, checks, token);
+                record = await RunRoundAsync(round, record, testbed, watch, injector, checks, token);
                 if (report.Failures.Count > 0)
                 {
                     break;
@@ -82,12 +85,13 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         return report;
     }
 
-    private async Task RunRoundAsync(
-        int round, Testbed testbed, RecordWatch watch, Injector injector, RoundChecks checks, CancellationToken token)
+    /// <returns>The record that was checked at the end.</returns>
+    private async Task<ObservedStatus> RunRoundAsync(
+        int round, ObservedStatus before, Testbed testbed, RecordWatch watch, Injector injector, RoundChecks checks,
+        CancellationToken token)
     {
         report.Round = round;
         IReadOnlyList<Fault> faults = FaultSchedule.Round(plan.Seed, round, testbed.Links.IsIsolated);
-        ObservedStatus before = watch.Last!;
         log(string.Create(CultureInfo.InvariantCulture,
             $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
         guests.Start(testbed, round);
@@ -98,7 +102,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
             await injector.RunAsync(faults, before, token);
             long heal = Stopwatch.GetTimestamp();
             await WrittenAsync(WritesAfter, testbed, token);
-            await ProtectedAsync(testbed, watch, token);
+            await ProtectedAsync(testbed, token);
             healed = Stopwatch.GetElapsedTime(heal);
             await WrittenAsync(WritesAfter, testbed, token);
         }
@@ -107,8 +111,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
             await guests.StopAsync();
         }
 
-        ObservedStatus after = await ProtectedAsync(testbed, watch, token);
-        report.Failures.AddRange(await checks.RunAsync(after));
+        ObservedStatus after = await CheckAsync(testbed, checks, token);
         report.OverlaysChecked = checks.OverlaysChecked;
         if (watch.Fault is { } fault)
         {
@@ -116,6 +119,29 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         }
 
         report.RoundEnded(guests.LongestSilence, healed, before, after, faults.Any(f => f.Kind == FaultKind.Switchover));
+        return after;
+    }
+
+    /// <summary>
+    /// Protected may be a status from before the faults, if the operator is still starting. A failover can then begin during the checks.
+    /// So they are repeated until the volume has settled. Wrong data ends them at once.
+    /// </summary>
+    private async Task<ObservedStatus> CheckAsync(Testbed testbed, RoundChecks checks, CancellationToken token)
+    {
+        long start = Stopwatch.GetTimestamp();
+        while (true)
+        {
+            ObservedStatus record = await ProtectedAsync(testbed, token);
+            RoundFindings found = await checks.RunAsync(record);
+            if (found.Wrong.Count > 0 || found.Unsettled.Count == 0 || Stopwatch.GetElapsedTime(start) > RecoveryTimeout)
+            {
+                report.Failures.AddRange([.. found.Wrong, .. found.Unsettled]);
+                return record;
+            }
+
+            log($"checking again: {string.Join("; ", found.Unsettled).ReplaceLineEndings(" ")}");
+            await Task.Delay(CheckAgainAfter, token);
+        }
     }
 
     private async Task WrittenAsync(long more, Testbed testbed, CancellationToken token)
@@ -124,14 +150,12 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         await UntilAsync(testbed, () => guests.Writes >= wanted, "the guests' writes are answered", token);
     }
 
-    private static async Task<ObservedStatus> ProtectedAsync(Testbed testbed, RecordWatch watch, CancellationToken token)
+    private static async Task<ObservedStatus> ProtectedAsync(Testbed testbed, CancellationToken token)
     {
-        // Read the record again, because the last reading may predate the healing.
-        await UntilAsync(testbed, async () => await testbed.ReadRecordAsync() is { Phase: "Protected", SecondaryState: "InSync" },
-            "the volume is Protected", token);
         ObservedStatus? record = null;
-        await UntilAsync(testbed, async () =>
-            (record = await testbed.ReadRecordAsync()) is { Secondary: not null } && watch.Last is not null, "the arbiter answers", token);
+        await UntilAsync(
+            testbed, async () => (record = await testbed.ReadRecordAsync()) is { Phase: "Protected", SecondaryState: "InSync" },
+            "the volume is Protected", token);
         return record!;
     }
 

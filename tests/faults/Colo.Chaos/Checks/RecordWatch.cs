@@ -18,9 +18,6 @@ internal sealed class RecordWatch : IAsyncDisposable
         watching = Task.Run(WatchAsync);
     }
 
-    /// <summary>The most recently read record.</summary>
-    public ObservedStatus? Last { get; private set; }
-
     public string? Fault { get; private set; }
 
     /// <summary>Number of completed switchovers that the polling saw.</summary>
@@ -35,19 +32,20 @@ internal sealed class RecordWatch : IAsyncDisposable
 
     private async Task WatchAsync()
     {
+        ObservedStatus? last = null;
         while (!stop.IsCancellationRequested)
         {
             if (await testbed.ReadRecordAsync() is { } now)
             {
-                bool wentBack = Last is not null && now.Term < Last.Term;
-                bool changedWithin = Last?.Primary is not null && now.Term == Last.Term && now.Primary != Last.Primary;
+                bool wentBack = last is not null && now.Term < last.Term;
+                bool changedWithin = last?.Primary is not null && now.Term == last.Term && now.Primary != last.Primary;
                 if (wentBack || changedWithin)
                 {
-                    Fault ??= string.Create(CultureInfo.InvariantCulture, $"the record went from {Last} to {now}");
+                    Fault ??= string.Create(CultureInfo.InvariantCulture, $"the record went from {last} to {now}");
                 }
 
-                Switchovers += now.Switchover is not null && now.Switchover != Last?.Switchover ? 1 : 0;
-                Last = now;
+                Switchovers += now.Switchover is not null && now.Switchover != last?.Switchover ? 1 : 0;
+                last = now;
             }
 
             await Task.Delay(Interval);

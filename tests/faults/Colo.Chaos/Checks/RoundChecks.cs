@@ -1,20 +1,23 @@
 using System.Globalization;
+using Colo.Blocks;
 using Colo.Chaos.World;
 using Colo.Nbd.Client;
 using Colo.Testing;
 
 namespace Colo.Chaos.Checks;
 
-/// <summary>
-/// The checks that run when all faults are healed, the volume is Protected and no guest writes. Each returns its failures.
-/// </summary>
+/// <param name="Wrong">Failures that no recovery can explain.</param>
+/// <param name="Unsettled">Failures only if they last. A failover, a write in flight or a new overlay causes them for a moment.</param>
+internal sealed record RoundFindings(List<string> Wrong, List<string> Unsettled);
+
+/// <summary>The checks that run when all faults are healed, the volume is Protected and no guest writes.</summary>
 internal sealed class RoundChecks(Testbed testbed, Guests guests)
 {
     private const long MaxResidentBytes = 700L << 20;
     private const int MaxDescriptors = 400;
 
-    /// <summary>Writes of a disconnected guest may still be in flight.</summary>
-    private static readonly TimeSpan DisksSettle = TimeSpan.FromSeconds(60);
+    /// <summary>A read waits for a failover. Without a limit, a primary that hangs would stop the run without a report.</summary>
+    private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(60);
 
     public static IReadOnlyList<string> Names { get; } =
     [
@@ -25,46 +28,48 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
 
     public int OverlaysChecked { get; private set; }
 
-    public async Task<IReadOnlyList<string>> RunAsync(ObservedStatus record)
+    public async Task<RoundFindings> RunAsync(ObservedStatus record)
     {
-        List<string> wrong = [];
-        NbdEndpoint primary = NbdEndpoint.Unix(testbed.GuestSocket(record.Primary!));
-        await using (NbdClientDevice device = await NbdClient.ConnectAsync(new NbdClientOptions { Endpoint = primary }))
-        {
-            wrong.AddRange((await guests.Journal.VerifyAsync(device)).Errors.Take(20));
-        }
-
+        RoundFindings found = new([.. Processes()], []);
+        await CheckWritesAsync(record, found);
         if (guests.Moves > record.Term)
         {
-            wrong.Add(
+            found.Wrong.Add(
                 string.Create(CultureInfo.InvariantCulture, $"the acknowledging node changed {guests.Moves} times in {record.Term} terms"));
         }
 
-        wrong.AddRange(await DisksAsync(record));
-        wrong.AddRange(await OverlaysAsync());
-        wrong.AddRange(Processes());
-        return wrong;
+        // The agents' file locks would block qemu-img.
+        ToolResult compared = await Tool.RunAsync("cmp", testbed.DiskFile(record.Primary!), testbed.DiskFile(record.Secondary!));
+        if (compared.ExitCode != 0)
+        {
+            found.Unsettled.Add($"the disks of {record.Primary} and {record.Secondary} differ: {compared.Output}{compared.Error}");
+        }
+
+        found.Unsettled.AddRange(await OverlaysAsync());
+        return found;
     }
 
-    private async Task<IEnumerable<string>> DisksAsync(ObservedStatus record)
+    private async Task CheckWritesAsync(ObservedStatus record, RoundFindings found)
     {
-        long start = System.Diagnostics.Stopwatch.GetTimestamp();
-        while (true)
+        NbdEndpoint primary = NbdEndpoint.Unix(testbed.GuestSocket(record.Primary!));
+        NbdClientOptions options = new() { Endpoint = primary, RequestTimeout = ReadTimeout };
+        byte[] disk = new byte[guests.Journal.LengthBytes];
+        try
         {
-            // The agents' file locks would block qemu-img.
-            ToolResult compared = await Tool.RunAsync("cmp", testbed.DiskFile(record.Primary!), testbed.DiskFile(record.Secondary!));
-            if (compared.ExitCode == 0)
+            await using NbdClientDevice device = await NbdClient.ConnectAsync(options);
+            if (await device.ReadAsync(0, disk) is not BlockStatus.Ok and var status)
             {
-                return [];
+                found.Unsettled.Add($"the disk cannot be read on {record.Primary}: {status}");
+                return;
             }
-
-            if (System.Diagnostics.Stopwatch.GetElapsedTime(start) > DisksSettle)
-            {
-                return [$"the disks of {record.Primary} and {record.Secondary} differ: {compared.Output}{compared.Error}"];
-            }
-
-            await Task.Delay(500);
         }
+        catch (NbdClientException e)
+        {
+            found.Unsettled.Add(e.Message);
+            return;
+        }
+
+        found.Wrong.AddRange(guests.Journal.Verify(disk).Errors.Take(20));
     }
 
     /// <summary>Checks copies, because the agents' file locks would block qemu-img. Exit status 3 means harmless leaks.</summary>
@@ -75,11 +80,21 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
         string copy = copies.File("overlay");
         string withoutBacking =
             "json:{\"driver\": \"qcow2\", \"backing\": null, \"file\": {\"driver\": \"file\", \"filename\": \"" + copy + "\"}}";
-        foreach (string overlay in Testbed.Nodes.SelectMany(testbed.Overlays).ToList())
+        List<string> overlays;
+        try
         {
-            await Tool.RunAsync("cp", "--sparse=always", overlay, copy);
-            ToolResult check = await Tool.RunAsync("qemu-img", "check", withoutBacking);
+            overlays = [.. Testbed.Nodes.SelectMany(testbed.Overlays)];
+        }
+        catch (DirectoryNotFoundException e)
+        {
+            // An agent has removed a replica's directory meanwhile.
+            return [e.Message];
+        }
 
+        foreach (string overlay in overlays)
+        {
+            ToolResult copied = await Tool.RunAsync("cp", "--sparse=always", overlay, copy);
+            ToolResult check = copied.ExitCode == 0 ? await Tool.RunAsync("qemu-img", "check", withoutBacking) : copied;
             OverlaysChecked += check.ExitCode is 0 or 3 ? 1 : 0;
 
             // Agents drop used overlays in the background.

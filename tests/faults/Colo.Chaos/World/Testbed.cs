@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Testing;
 using Colo.Testing.Disks;
@@ -126,14 +127,14 @@ internal sealed class Testbed : IAsyncDisposable
 
     private static string VolumePath => $"/apis/colo.dev/v1alpha1/namespaces/{Namespace}/replicatedvolumes/{Volume}";
 
-    /// <summary>Null if the request fails. An API server that is down is one of the faults.</summary>
+    /// <summary>Null if the request fails. An API server that is down is one of the faults. One that starts may send no JSON.</summary>
     private static async Task<JsonNode?> TrySendAsync(Task<KubeAnswer> request)
     {
         try
         {
             return await request.WaitAsync(TimeSpan.FromSeconds(2)) is { IsSuccess: true } answer ? answer.Body : null;
         }
-        catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException)
+        catch (Exception e) when (e is HttpRequestException or TimeoutException or OperationCanceledException or JsonException)
         {
             return null;
         }
