@@ -40,6 +40,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly ResyncLimit resyncLimit;
     private readonly FullSecondary fullSecondary;
     private readonly GuestConnection defaultConnection;
+    private volatile ResyncSpec resyncSettings;
 
     private PrimaryReplica(
         PrimaryReplicaOptions options,
@@ -58,7 +59,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         quorum = new Quorum(local, this, time);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
-        resyncLimit = new ResyncLimit(options.ResyncBytesPerSecond);
+        resyncSettings = options.ResyncSettings;
+        resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
         fullSecondary = new FullSecondary(time);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
@@ -82,11 +84,15 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     public ResyncProgress? ResyncProgress => Volatile.Read(ref resync)?.Progress;
 
-    /// <summary>The rate limit of a resync, or 0 for none. A change applies at once.</summary>
-    public long ResyncBytesPerSecond
+    /// <summary>The volume's spec.resync. It can change while a resync runs. A new rate limit applies at once.</summary>
+    public ResyncSpec ResyncSettings
     {
-        get => resyncLimit.BytesPerSecond;
-        set => resyncLimit.BytesPerSecond = value;
+        get => resyncSettings;
+        set
+        {
+            resyncSettings = value;
+            resyncLimit.BytesPerSecond = value.MaxBytesPerSecond;
+        }
     }
 
     /// <summary>Completes when the current or last resync ends. True if the secondary is then recorded as InSync.</summary>

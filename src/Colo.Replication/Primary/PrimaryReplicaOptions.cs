@@ -1,4 +1,5 @@
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
@@ -53,7 +54,8 @@ public sealed record PrimaryReplicaOptions
 
     public TimeSpan ArbiterRetryLast { get; init; } = TimeSpan.FromSeconds(5);
 
-    public long ResyncBytesPerSecond { get; init; }
+    /// <summary>The first value of <see cref="PrimaryReplica.ResyncSettings"/>.</summary>
+    public ResyncSpec ResyncSettings { get; init; } = new();
 
     /// <summary>The unit that a resync copies, and locks against guest writes.</summary>
     public int ResyncChunkBytes { get; init; } = DefaultResyncChunkBytes;

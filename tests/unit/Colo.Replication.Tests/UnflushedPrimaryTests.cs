@@ -73,7 +73,7 @@ public sealed class UnflushedPrimaryTests
         await pair.A.Primary.WriteAsync(0, 1 << 20, 0x41);
         await pair.KillAsync(pair.A, withMachine: true);
         PrimaryReplica primary = await pair.OpenPrimaryAsync(pair.A);
-        primary.ResyncBytesPerSecond = 1;
+        primary.ResyncSettings = new() { MaxBytesPerSecond = 1 };
         await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
         await Eventually.TrueAsync(() => primary.ResyncProgress?.DoneBytes >= 4 * (64 << 10), "every worker pauses");
 

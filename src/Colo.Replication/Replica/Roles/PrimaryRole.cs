@@ -99,7 +99,7 @@ public sealed class PrimaryRole
                 HasRebooted = start.HasRebooted,
                 MayReopen = !start.IsRetry,
                 ArbiterRetryLast = limits.RetryInterval,
-                ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond,
+                ResyncSettings = spec.Settings.Resync,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
                 ResyncSettleBytes = limits.ResyncSettleBytes,
             },
@@ -202,7 +202,7 @@ public sealed class PrimaryRole
 
     public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
 
-    public void Apply(ReplicaSpec spec) => replica.ResyncBytesPerSecond = spec.Settings.Resync.MaxBytesPerSecond;
+    public void Apply(ReplicaSpec spec) => replica.ResyncSettings = spec.Settings.Resync;
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
     public Task StartVerifyAsync(string id, long bytesPerSecond)
@@ -236,7 +236,7 @@ public sealed class PrimaryRole
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
-        status.ResyncMaxBytesPerSecond = replica.ResyncBytesPerSecond;
+        status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
         status.Verify.Wanted = replica.WantsVerify;
         if (status.SecondaryState == SecondaryState.InSync)
