@@ -37,6 +37,7 @@ public sealed class BufferPool
 
     public long LimitBytes { get; }
 
+    /// <summary>Lets tests check that no buffer leaks.</summary>
     internal long RentedBytes => Volatile.Read(ref rentedBytes);
 
     public long HeldBytes => Volatile.Read(ref heldBytes);

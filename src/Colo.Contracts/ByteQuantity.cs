@@ -48,8 +48,6 @@ public readonly record struct ByteQuantity : IComparable<ByteQuantity>, ICompara
 
     public static bool operator >=(ByteQuantity left, ByteQuantity right) => left.Bytes >= right.Bytes;
 
-    public static ByteQuantity FromMebibytes(long mebibytes) => new(checked(mebibytes << 20));
-
     public static ByteQuantity FromGibibytes(long gibibytes) => new(checked(gibibytes << 30));
 
     public static bool TryParse([NotNullWhen(true)] string? text, out ByteQuantity quantity)

@@ -201,23 +201,6 @@ public sealed class RawFile : ILocalDisk
         }
     }
 
-    internal long GetAllocatedBytes()
-    {
-        if (!descriptor.TryEnter())
-        {
-            return 0;
-        }
-
-        try
-        {
-            return descriptor.Stat(out Native.StatxBuffer stat) == 0 ? (long)stat.Blocks512 * 512 : 0;
-        }
-        finally
-        {
-            descriptor.Exit();
-        }
-    }
-
     public async ValueTask DisposeAsync()
     {
         closed = true;

@@ -31,6 +31,7 @@ public sealed class WorkQueue : IDisposable
 
     public string Name { get; }
 
+    /// <summary>Lets tests count the keys that are ready, without taking one.</summary>
     internal int Depth => ready.Reader.Count;
 
     public void Add(ObjectKey key)

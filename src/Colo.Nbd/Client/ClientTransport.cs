@@ -170,9 +170,6 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         }
     }
 
-    /// <summary>Data that was already sent still reaches the peer.</summary>
-    public void ShutdownSend() => Shutdown(SocketShutdown.Send);
-
     /// <summary>Ends all current and future waits. Thread-safe.</summary>
     public void Abort()
     {
@@ -182,7 +179,7 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
             Monitor.PulseAll(abortGate);
         }
 
-        Shutdown(SocketShutdown.Both);
+        Shutdown();
         dialled?.Dispose();
     }
 
@@ -265,11 +262,11 @@ internal sealed class ClientTransport(NbdClientOptions options) : IDisposable
         return fresh;
     }
 
-    private void Shutdown(SocketShutdown how)
+    private void Shutdown()
     {
         try
         {
-            socket?.Shutdown(how);
+            socket?.Shutdown(SocketShutdown.Both);
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {

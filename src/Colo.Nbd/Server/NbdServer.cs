@@ -40,7 +40,7 @@ public sealed class NbdServer : IAsyncDisposable
     /// <summary>The bound addresses, in the order of <see cref="NbdServerOptions.Listeners"/>.</summary>
     public IReadOnlyList<EndPoint> Endpoints { get; private set; } = [];
 
-    /// <summary>Includes unfinished handshakes.</summary>
+    /// <summary>Includes unfinished handshakes. Tests and the fuzzer use it to find leaked connections, which no client can see.</summary>
     public int ConnectionCount => connections.Count;
 
     public Task StartAsync(CancellationToken cancellationToken = default)

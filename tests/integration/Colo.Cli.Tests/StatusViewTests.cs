@@ -15,8 +15,8 @@ public sealed class StatusViewTests
         string text = Render(Report(Status() with
         {
             Resync =
-                new ResyncStatus { Percent = 42, BytesRemaining = ByteQuantity.FromMebibytes(120), EstimatedFinish = Now.AddSeconds(65) },
-            Fill = new() { Step = FillStep.Copying, Percent = 12, Done = ByteQuantity.FromMebibytes(300) },
+                new ResyncStatus { Percent = 42, BytesRemaining = new ByteQuantity(120 << 20), EstimatedFinish = Now.AddSeconds(65) },
+            Fill = new() { Step = FillStep.Copying, Percent = 12, Done = new ByteQuantity(300 << 20) },
             Errors = [new VolumeError { Node = "node-a", Number = 2, Name = "ForwardFailed", Message = "connection reset" }],
             Consumers = [new("node-c", 7, ConsumerAccess.Exclusive)],
             WaitingConsumers = [new() { Node = "node-d", Message = "the volume is in use" }],

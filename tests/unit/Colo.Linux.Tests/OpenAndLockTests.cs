@@ -193,8 +193,8 @@ public sealed class OpenAndLockTests
         using TempDirectory directory = new();
         await using RawFile sparse = RawFile.Create(directory.File("sparse"), 8 << 20);
         await using RawFile full = RawFile.Create(directory.File("full"), 8 << 20, preallocate: true);
-        sparse.GetAllocatedBytes().ShouldBeLessThan(1 << 20);
-        full.GetAllocatedBytes().ShouldBeGreaterThanOrEqualTo(8 << 20);
+        Paths.AllocatedBytes(sparse.Path).ShouldBeLessThan(1 << 20);
+        Paths.AllocatedBytes(full.Path).ShouldBeGreaterThanOrEqualTo(8 << 20);
     }
 
     private static async Task<RunningTool> HoldAsync(string path, string lockKind, string mode, string howLong = UntilStopped)

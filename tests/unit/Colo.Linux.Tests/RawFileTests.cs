@@ -118,9 +118,9 @@ public sealed class RawFileTests
         await using RawFile file = Create(directory, "cached");
         (await file.WriteAsync(0, new byte[Length])).ShouldBe(BlockStatus.Ok);
         (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
-        file.GetAllocatedBytes().ShouldBeGreaterThanOrEqualTo(Length);
+        Paths.AllocatedBytes(file.Path).ShouldBeGreaterThanOrEqualTo(Length);
         (await file.WriteZeroesAsync(new BlockRange(0, Length), RequestFlags.MayUnmap)).ShouldBe(BlockStatus.Ok);
-        file.GetAllocatedBytes().ShouldBeLessThan(Length / 2);
+        Paths.AllocatedBytes(file.Path).ShouldBeLessThan(Length / 2);
     }
 
     [Fact]
@@ -130,7 +130,7 @@ public sealed class RawFileTests
         await using RawFile file = Create(directory, "cached");
         (await file.WriteZeroesAsync(new BlockRange(0, Length))).ShouldBe(BlockStatus.Ok);
         (await file.FlushAsync()).ShouldBe(BlockStatus.Ok);
-        file.GetAllocatedBytes().ShouldBeGreaterThanOrEqualTo(Length);
+        Paths.AllocatedBytes(file.Path).ShouldBeGreaterThanOrEqualTo(Length);
     }
 
     [Fact]

@@ -40,7 +40,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
 
         ReplicatedVolume created = await ReadVolumeAsync();
         created.Status!.Phase.ShouldBe(VolumePhase.Protected);
-        created.Spec.Size.ShouldBe(ByteQuantity.FromMebibytes(301), "the minimum of XFS");
+        created.Spec.Size.ShouldBe(new ByteQuantity(301 << 20), "the minimum of XFS");
         created.Spec.Resync.MaxBytesPerSecond.ShouldBe(1000000);
         created.Spec.Verify.Interval.Value.ShouldBe(TimeSpan.FromHours(12));
         created.Spec.EffectiveRecoveryPoint.ShouldBe(RecoveryPoint.LatestWrite);

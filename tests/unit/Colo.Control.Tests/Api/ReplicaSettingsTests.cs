@@ -8,7 +8,7 @@ public sealed class ReplicaSettingsTests
 {
     private static readonly ReplicatedVolumeSpec Spec = Given.Spec() with
     {
-        Buffer = new() { Medium = BufferMedium.Disk, SizeLimit = ByteQuantity.FromMebibytes(5) },
+        Buffer = new() { Medium = BufferMedium.Disk, SizeLimit = new ByteQuantity(5 << 20) },
         Resync = new() { MaxBytesPerSecond = long.MaxValue },
         Verify = new() { Interval = default },
     };

@@ -6,7 +6,7 @@ namespace Colo.Control.Tests.Execution;
 /// <summary>Volumes grow from 16 MiB to 48 MiB, with real agents and real NBD clients.</summary>
 public sealed class GrowthTests
 {
-    private static readonly ByteQuantity Larger = ByteQuantity.FromMebibytes(48);
+    private static readonly ByteQuantity Larger = new(48 << 20);
 
     [Fact]
     public async Task Both_copies_grow_while_the_guest_writes_after_an_impossible_size_was_corrected()
@@ -18,7 +18,7 @@ public sealed class GrowthTests
 
         Request(volume, new(VolumeRules.MaxSizeBytes));
         VolumeOutcome refused = await volume.UntilAsync(r => r.Plan!.Unapplied?.Reason == UnappliedSpec.CannotGrow, "no pool has room");
-        (refused.Status.Phase, refused.Status.Size).ShouldBe((VolumePhase.Protected, ByteQuantity.FromMebibytes(16)));
+        (refused.Status.Phase, refused.Status.Size).ShouldBe((VolumePhase.Protected, new ByteQuantity(16 << 20)));
         volume.Record.MinSizeBytes.ShouldBe(0);
 
         Request(volume, Larger);

@@ -26,8 +26,8 @@ internal sealed class VolumeFixture : IAsyncDisposable
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "test", Uid = Uid },
             Spec = new ReplicatedVolumeSpec
             {
-                Size = ByteQuantity.FromMebibytes(16),
-                Buffer = new BufferSpec { SizeLimit = ByteQuantity.FromMebibytes(64) },
+                Size = new ByteQuantity(16 << 20),
+                Buffer = new BufferSpec { SizeLimit = new ByteQuantity(64 << 20) },
                 Failover = new FailoverSpec { HeartbeatTimeout = Duration.FromSeconds(3) },
             },
         };

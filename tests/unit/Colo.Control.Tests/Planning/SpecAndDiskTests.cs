@@ -56,10 +56,10 @@ public sealed class SpecAndDiskTests
     {
         VolumeInput input = Given.Input(Given.Record(), Given.Empty("node-a"), Given.Empty("node-b")) with
         {
-            DiskSizeBefore = ByteQuantity.FromMebibytes(512),
+            DiskSizeBefore = new ByteQuantity(512 << 20),
         };
 
-        input.SpecWithDiskSize.Size.ShouldBe(ByteQuantity.FromMebibytes(512));
+        input.SpecWithDiskSize.Size.ShouldBe(new ByteQuantity(512 << 20));
         VolumePlanner.Plan(input).Unapplied!.Reason.ShouldBe(UnappliedSpec.Growing);
     }
 
