@@ -2,6 +2,29 @@ using System.Runtime.InteropServices;
 using Colo.Keeper;
 using Colo.Linux;
 
+const string Usage = """
+    Keeps the block devices of a node's colo-agent alive while the agent restarts.
+
+    Usage:
+      colo-keeper SOCKET        Hold the descriptors of the agent's devices.
+      colo-keeper tools SOCKET  Run mkfs, fsck and mount for the agent.
+      colo-keeper --help        Show this help.
+
+    SOCKET is the path of the unix socket to listen on. Its directory must belong to this user or to root.
+    """;
+
+if (args.Any(a => a is "--help" or "-h"))
+{
+    Console.WriteLine(Usage);
+    return 0;
+}
+
+if (args.FirstOrDefault(a => a.StartsWith('-')) is { } option)
+{
+    Console.Error.WriteLine($"error: unknown option '{option}'\n\n{Usage}");
+    return 2;
+}
+
 PrivateFile.MakeDefault();
 
 // The first process of a container ignores a signal that it does not handle.
@@ -19,7 +42,7 @@ try
         keeper.Run();
     }
 
-    Console.Error.WriteLine("usage: colo-keeper [tools] SOCKET");
+    Console.Error.WriteLine(Usage);
     return 2;
 }
 catch (IOException e)
