@@ -12,7 +12,13 @@ internal sealed class OperatorLease
     /// <summary>The Lease is in the operator's namespace, which coloctl does not know.</summary>
     public const string Name = "colo-operator";
 
-    /// <summary>Tolerated clock skew between this machine and the operator's node.</summary>
+    /// <summary>The operator renews its Lease six times per duration, so it renews twice within a third.</summary>
+    private const int WatchesPerDuration = 3;
+
+    /// <summary>Maximum delay of a status by the second read of the Lease.</summary>
+    private static readonly TimeSpan MaxWatch = TimeSpan.FromSeconds(5);
+
+    /// <summary>A Lease that expired less than this ago may be a matter of clock skew. A second read then decides.</summary>
     private static readonly TimeSpan ClockTolerance = TimeSpan.FromMinutes(1);
 
     /// <summary>An operator with 2,000 volumes rewrites an unchanged status at least every 800 s. The rest is for clock skew.</summary>
@@ -38,14 +44,38 @@ internal sealed class OperatorLease
     }
 
     /// <summary>A warning that no operator updates the status. Null if an operator runs, or if that is unknown.</summary>
-    public static async Task<string?> WarningAsync(
-        ClusterConnection cluster, IEnumerable<ClusterVolume> volumes, CancellationToken token) =>
-        Warning(await ReadAsync(cluster, token), DateTimeOffset.UtcNow, volumes.Max(v => v.Status.LastUpdateTime));
+    public static async Task<string?> WarningAsync(ClusterConnection cluster, IEnumerable<ClusterVolume> volumes, CancellationToken token)
+    {
+        IReadOnlyList<V1Lease>? leases = await ReadAsync(cluster, token);
+        IReadOnlyList<V1Lease>? before = null;
+        if (SecondReadAfter(leases, DateTimeOffset.UtcNow) is { } delay)
+        {
+            await Task.Delay(delay, token);
+            (before, leases) = (leases, await ReadAsync(cluster, token));
+        }
+
+        return Warning(leases, DateTimeOffset.UtcNow, volumes.Max(v => v.Status.LastUpdateTime), before);
+    }
+
+    /// <summary>Null if one read is enough, or if the Lease is renewed too rarely to wait for it.</summary>
+    internal static TimeSpan? SecondReadAfter(IReadOnlyList<V1Lease>? leases, DateTimeOffset now)
+    {
+        if (leases?.MaxBy(l => l.Spec?.RenewTime) is not { Spec.RenewTime: { } renewed } latest || !Held(latest))
+        {
+            return null;
+        }
+
+        TimeSpan expiredFor = now.UtcDateTime - renewed.ToUniversalTime() - DurationOf(latest);
+        TimeSpan delay = DurationOf(latest) / WatchesPerDuration;
+        return expiredFor >= TimeSpan.Zero && expiredFor < ClockTolerance && delay <= MaxWatch ? delay : null;
+    }
 
     /// <param name="leases">Null if the read failed. Empty if no operator has run yet, or it runs without leader election.</param>
     /// <param name="now">By the clock of this machine.</param>
     /// <param name="updated">The time of the newest status. It is the only evidence for a user who may not list Leases.</param>
-    internal static string? Warning(IReadOnlyList<V1Lease>? leases, DateTimeOffset now, DateTimeOffset? updated = null)
+    /// <param name="before">The first read, if <see cref="SecondReadAfter"/> required two.</param>
+    internal static string? Warning(
+        IReadOnlyList<V1Lease>? leases, DateTimeOffset now, DateTimeOffset? updated = null, IReadOnlyList<V1Lease>? before = null)
     {
         if (leases is null or [])
         {
@@ -61,9 +91,8 @@ internal sealed class OperatorLease
         }
 
         TimeSpan age = now.UtcDateTime - renewed.ToUniversalTime();
-        return Held(latest) && age < TimeSpan.FromSeconds(latest.Spec.LeaseDurationSeconds ?? 0) + ClockTolerance
-            ? null
-            : $"No operator runs. This status is {Age.Span(age)} old.\nVolumes are served, but none fails over.";
+        bool runs = before is null ? Held(latest) && age < DurationOf(latest) + ClockTolerance : Renewed(before, leases) is not null;
+        return runs ? null : $"No operator runs. This status is {Age.Span(age)} old.\nVolumes are served, but none fails over.";
     }
 
     /// <param name="before">The first read of the Leases. Null if it failed.</param>
@@ -80,9 +109,7 @@ internal sealed class OperatorLease
             return (false, $"no operator runs in this cluster (there is no Lease {Name}), or leader election is off");
         }
 
-        V1Lease? renewed = now.FirstOrDefault(
-            l => before.All(b => b.Metadata.Uid != l.Metadata.Uid || b.Metadata.ResourceVersion != l.Metadata.ResourceVersion) && Held(l));
-        if (renewed is not null)
+        if (Renewed(before, now) is { } renewed)
         {
             return (true, $"the operator runs ({renewed.Spec.HolderIdentity} renews the Lease {Full(renewed)})");
         }
@@ -94,7 +121,7 @@ internal sealed class OperatorLease
         }
 
         string since = between.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
-        return between.TotalSeconds > (held.Spec.LeaseDurationSeconds ?? 0)
+        return between > DurationOf(held)
             ? (false, $"no operator runs: {held.Spec.HolderIdentity} has not renewed the Lease {Full(held)} for {since} s")
             : (null, $"whether the operator runs is unknown: its Lease {Full(held)} was watched for {since} s only");
     }
@@ -112,6 +139,11 @@ internal sealed class OperatorLease
             return null;
         }
     }
+
+    private static V1Lease? Renewed(IReadOnlyList<V1Lease> before, IReadOnlyList<V1Lease> now) => now.FirstOrDefault(
+        l => before.All(b => b.Metadata.Uid != l.Metadata.Uid || b.Metadata.ResourceVersion != l.Metadata.ResourceVersion) && Held(l));
+
+    private static TimeSpan DurationOf(V1Lease lease) => TimeSpan.FromSeconds(lease.Spec.LeaseDurationSeconds ?? 0);
 
     private static bool Held(V1Lease lease) => !string.IsNullOrEmpty(lease.Spec?.HolderIdentity);
 

@@ -41,8 +41,8 @@ public static class ReplicatedVolumeCrd
 
     private static JsonArray Columns() =>
     [
-        Column("Phase", "string", ".status.phase"),
         Column("Updated", "date", ".status.lastUpdateTime", "Age of the status. It keeps growing while no operator runs."),
+        Column("Phase", "string", ".status.phase"),
         Column("Primary", "string", ".status.currentPrimary"),
         Column("Secondary", "string", ".status.currentSecondary"),
         Column("Sync", "string", ".status.secondaryState", "State of the secondary."),

@@ -108,9 +108,9 @@ public abstract class StatusTests(CrdFixture crd)
         string space = await NewVolumeAsync();
         (await WriteStatusAsync(space, Full)).IsSuccess.ShouldBeTrue();
         string[] lines = (await crd.Admin.OutputAsync("get", "rvol", "-n", space)).TrimEnd().Split('\n');
-        Cells(lines[0]).ShouldBe(["NAME", "PHASE", "UPDATED", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"]);
+        Cells(lines[0]).ShouldBe(["NAME", "UPDATED", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"]);
         string[] row = Cells(lines[1]);
-        row[..6].ShouldBe(["disk", "Protected", "10h", "node-a", "node-b", "InSync"]);
+        row[..6].ShouldBe(["disk", "10h", "Protected", "node-a", "node-b", "InSync"]);
         row[6].ShouldMatch("^[0-9]+m[0-9]*s?$");
         row[7].ShouldBe("1Gi");
         row[8].ShouldMatch("^[0-9]+[sm]");

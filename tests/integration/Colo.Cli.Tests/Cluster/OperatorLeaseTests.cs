@@ -46,6 +46,21 @@ public sealed class OperatorLeaseTests
     }
 
     [Fact]
+    public void A_Lease_that_has_just_expired_is_read_twice()
+    {
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        V1Lease expired = Renewed(now.AddSeconds(-7));
+        OperatorLease.SecondReadAfter([expired], now).ShouldBe(TimeSpan.FromSeconds(2));
+        OperatorLease.SecondReadAfter([Renewed(now.AddSeconds(-5))], now).ShouldBeNull("it has not expired");
+        OperatorLease.SecondReadAfter([Renewed(now.AddMinutes(-12))], now).ShouldBeNull("clock skew does not explain that");
+
+        OperatorLease.Warning([expired], now, before: [expired]).ShouldNotBeNull().ShouldStartWith("No operator runs.");
+        V1Lease renewed = Renewed(now.AddSeconds(-7));
+        renewed.Metadata.ResourceVersion = "2";
+        OperatorLease.Warning([renewed], now, before: [expired]).ShouldBeNull("the operator's clock is behind");
+    }
+
+    [Fact]
     public void Without_access_to_Leases_an_old_status_causes_a_warning()
     {
         DateTimeOffset now = DateTimeOffset.UtcNow;
