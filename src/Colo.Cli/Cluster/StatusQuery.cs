@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Cli.Local;
 using Colo.Cli.Status;
+using Colo.Control;
 using Spectre.Console;
 
 namespace Colo.Cli.Cluster;
@@ -67,8 +68,7 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
         }
         else
         {
-            IReadOnlyList<VolumeEvent> shown =
-                [.. (events ?? []).Select(e => new VolumeEvent(e.Time, e.Reason, e.Count > 1 ? $"{e.Message} (x{e.Count})" : e.Message))];
+            IReadOnlyList<LoggedEvent> shown = [.. (events ?? []).Select(e => new LoggedEvent(e.Time, ToEvent(e)))];
             StatusView.Render(console, new VolumeReport(volumes[0].Readable(), shown), now, wide);
             if (events is null)
             {
@@ -76,4 +76,7 @@ internal sealed record StatusQuery(VolumeClient Client, string? Name, bool AllNa
             }
         }
     }
+
+    private static VolumeEvent ToEvent(ClusterEvent e) =>
+        new(e.Reason, e.Count > 1 ? $"{e.Message} (x{e.Count})" : e.Message, IsWarning: e.Type == "Warning");
 }

@@ -98,7 +98,7 @@ public sealed class ControlLoop : IDisposable
             return new ControlReply(false, fault);
         }
 
-        RequestOutcome outcome = request.Verb switch
+        SettledRequest? outcome = request.Verb switch
         {
             "checkpoint" => await loop.AskAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }, token),
             "failover" => await loop.AskAsync(RequestVerb.Failover,
@@ -108,9 +108,11 @@ public sealed class ControlLoop : IDisposable
                 (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
             "resync" => await loop.AskAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }, token),
             "verify" => await loop.AskAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
-            _ => new RequestOutcome(false, $"unknown request '{request.Verb}'"),
+            _ => null,
         };
-        return new ControlReply(outcome.Done, outcome.Message) { Volumes = [new VolumeReport(loop.Latest, loop.Events.Latest)] };
+        return outcome is null
+            ? new ControlReply(false, $"unknown request '{request.Verb}'")
+            : new ControlReply(outcome.Done, outcome.Message) { Volumes = [new VolumeReport(loop.Latest, loop.Events.Latest)] };
     }
 
     private VolumeLoop? Find(string? name, out string fault)

@@ -23,7 +23,7 @@ public sealed record ControlReply(bool Done, string Message)
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
 }
 
-public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<VolumeEvent> Events);
+public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<LoggedEvent> Events);
 
 internal static class ControlJson
 {

@@ -3,8 +3,6 @@ using Colo.Control;
 
 namespace Colo.Cli.Local;
 
-public sealed record RequestOutcome(bool Done, string Message);
-
 /// <summary>Reconciles one local volume in a loop. A request is saved in the intent before any action runs for it.</summary>
 public sealed class VolumeLoop
 {
@@ -35,7 +33,7 @@ public sealed class VolumeLoop
         Latest = Describe(new ReplicatedVolumeStatus { Phase = VolumePhase.Pending, Message = "not reconciled yet" });
     }
 
-    private sealed record Pending(RequestVerb Verb, TaskCompletionSource<RequestOutcome> Answer);
+    private sealed record Pending(RequestVerb Verb, TaskCompletionSource<SettledRequest> Answer);
 
     public string Name => volume.Name;
 
@@ -57,7 +55,7 @@ public sealed class VolumeLoop
             }
             catch (IOException e)
             {
-                Events.Add("ReconcileFailed", e.Message);
+                Events.Add(new("ReconcileFailed", e.Message, IsWarning: true));
             }
 
             if (!worked)
@@ -69,10 +67,10 @@ public sealed class VolumeLoop
 
     /// <summary>Sets the intent of one request and waits for its outcome.</summary>
     /// <remarks>A forced failover replaces a pending request. Any failover replaces one whose promotion has not ended.</remarks>
-    public async Task<RequestOutcome> AskAsync(
+    public async Task<SettledRequest> AskAsync(
         RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change, CancellationToken token)
     {
-        TaskCompletionSource<RequestOutcome> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource<SettledRequest> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
         lock (requestLock)
         {
             // The new time must not renew a request that a killed loop left behind.
@@ -81,16 +79,16 @@ public sealed class VolumeLoop
             bool isRetry = verb == RequestVerb.Failover && lastRecord?.Term > volume.Intent.Failover?.OfTerm;
             if (pending is not null && !isForced && !isRetry)
             {
-                return new RequestOutcome(false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
+                return new(verb, false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
 
             next = isForced ? next with { SwitchOverTo = null } : next;
             if (TrySave(next) is { } fault)
             {
-                return new RequestOutcome(false, $"the request could not be saved: {fault}");
+                return new(verb, false, $"the request could not be saved: {fault}");
             }
 
-            pending?.Answer.TrySetResult(new RequestOutcome(false, $"a {(isForced ? "forced" : "later")} failover replaced this request"));
+            pending?.Answer.TrySetResult(new(pending.Verb, false, $"a {(isForced ? "forced" : "later")} failover replaced this request"));
             pending = new Pending(verb, answer);
             volume = volume with { Intent = next };
         }
@@ -99,7 +97,7 @@ public sealed class VolumeLoop
         return await answer.Task.WaitAsync(token);
     }
 
-    /// <summary>The same steps as in the operator's VolumeWorker. A local volume has no finalizers.</summary>
+    /// <summary>Observes, plans and executes like the operator's VolumeWorker. A local volume has no finalizers.</summary>
     internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
         RetrySave();
@@ -129,8 +127,8 @@ public sealed class VolumeLoop
             {
                 string message = $"a request of {read.RequestedAt:u} expired before it could start";
                 SetIntent(rest);
-                Events.Add("RequestExpired", message);
-                pending?.Answer.TrySetResult(new RequestOutcome(false, $"{message}: {Latest.Status!.Message}"));
+                Events.Add(new("RequestExpired", message, IsWarning: true));
+                pending?.Answer.TrySetResult(new(pending.Verb, false, $"{message}: {Latest.Status!.Message}"));
                 pending = null;
             }
 
@@ -138,7 +136,7 @@ public sealed class VolumeLoop
         }
     }
 
-    private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<ReconcileEvent> events)
+    private void Publish(ReplicatedVolumeStatus status, VolumeObservation seen, IEnumerable<VolumeEvent> events)
     {
         Latest = Describe(status);
         if (seen.Record is { } record && seen.StatusOf(record.Primary) is { Role: Role.Primary } primary
@@ -150,13 +148,13 @@ public sealed class VolumeLoop
             }
             catch (IOException e)
             {
-                Events.Add("GuestLinkFailed", e.Message); // the next reconcile retries
+                Events.Add(new("GuestLinkFailed", e.Message, IsWarning: true)); // the next reconcile retries
             }
         }
 
-        foreach (ReconcileEvent happened in events)
+        foreach (VolumeEvent happened in events)
         {
-            Events.Add(happened.Kind, happened.Message);
+            Events.Add(happened);
         }
     }
 
@@ -185,7 +183,7 @@ public sealed class VolumeLoop
                 });
                 if (pending?.Verb == request.Verb)
                 {
-                    pending.Answer.TrySetResult(new RequestOutcome(request.Done, request.Message));
+                    pending.Answer.TrySetResult(request);
                     pending = null;
                 }
             }
@@ -225,7 +223,7 @@ public sealed class VolumeLoop
         catch (IOException e)
         {
             needsSave = true;
-            Events.Add("SaveFailed", e.Message);
+            Events.Add(new("SaveFailed", e.Message, IsWarning: true));
             return e.Message;
         }
     }

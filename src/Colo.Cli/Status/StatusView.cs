@@ -3,7 +3,6 @@ using Colo.Cli.Local;
 using Colo.Contracts;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Cli.Status;
 
@@ -202,14 +201,14 @@ public static class StatusView
             .SelectMany(e => new[] { SafeText.Of($"{e.Name}:"), SafeText.Of($"  {e.Address}") }));
     }
 
-    private static Grid Events(IReadOnlyList<VolumeEvent> events, DateTimeOffset now)
+    private static Grid Events(IReadOnlyList<LoggedEvent> events, DateTimeOffset now)
     {
         Grid grid =
             new Grid().AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn(new GridColumn().NoWrap().PadRight(2)).AddColumn();
-        foreach (VolumeEvent happened in events)
+        foreach (LoggedEvent happened in events)
         {
-            grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Kind),
-                SafeText.Of(happened.Message));
+            grid.AddRow(SafeText.Of(Age.Ago(now - happened.Time), new Style(Color.Grey)), SafeText.Of(happened.Event.Reason),
+                SafeText.Of(happened.Event.Message));
         }
 
         return grid;

@@ -33,7 +33,8 @@ public enum RequestVerb
 /// <summary>The result of a user's request. The caller removes the request from the intent.</summary>
 public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message);
 
-public sealed record ReconcileEvent(string Kind, string Message, bool Failed = false);
+/// <summary>Something that happened to a volume. Among the events of a reconcile, a warning is a step that failed.</summary>
+public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
 
 /// <summary>The result of planning. Nothing has been changed yet.</summary>
 /// <param name="Plan">Null: the record could not be read.</param>
@@ -47,9 +48,9 @@ public sealed record ReconcileDecision(
         .Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal);
 
     /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
-    public ReconcileEvent StateEvent => Plan switch
+    public VolumeEvent StateEvent => Plan switch
     {
-        null => new("RecordUnreadable", Seen.RecordFault!, Failed: true),
+        null => new("RecordUnreadable", Seen.RecordFault!, IsWarning: true),
         { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost or VolumeState.PrimaryLost or VolumeState.Syncing } =>
             new(Plan.State.ToString(), ""),
         { Fill: { } fill, IsInSync: true } => new(fill.Step == FillStep.Failed ? "FillFailed" : "Filling", fill.Message),
@@ -64,7 +65,7 @@ public sealed record ReconcileDecision(
 /// <param name="Worked">Actions ran, and all succeeded. Reconcile again at once.</param>
 /// <param name="RequeueAfter">Delay until the next reconcile, unless something changes earlier.</param>
 public sealed record VolumeOutcome(
-    VolumePlan? Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<ReconcileEvent> Events,
+    VolumePlan? Plan, ReplicatedVolumeStatus Status, VolumeObservation Seen, IReadOnlyList<VolumeEvent> Events,
     IReadOnlyList<SettledRequest> Settled,
     bool Worked, TimeSpan RequeueAfter)
 {

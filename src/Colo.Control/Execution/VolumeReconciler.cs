@@ -174,7 +174,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         ReconcileRequest request, ReconcileDecision decision, VolumePlan plan, CancellationToken token)
     {
         ActionExecutor executor = new(uid, request.Volume with { Spec = decision.Input.SpecWithDiskSize }, options, agents, store);
-        List<ReconcileEvent> events = [decision.StateEvent];
+        List<VolumeEvent> events = [decision.StateEvent];
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];
         string? failure = null;

@@ -6,7 +6,6 @@ using Colo.Operator.Cluster;
 using Colo.Operator.Events;
 using Colo.Operator.Volumes;
 using k8s;
-using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Operator.Requests;
 
@@ -27,88 +26,73 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
 
     public VolumeRequests Read(VolumeSession session, VolumeRecord? record)
     {
-        foreach (string name in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value).Select(one => one.Key)
-            .ToArray())
+        foreach (RequestVerb verb in session.Unwritten.Where(one => ValueOf(session.Volume, one.Key) != one.Value.Value)
+            .Select(one => one.Key).ToArray())
         {
-            session.Unwritten.Remove(name); // the request was withdrawn or replaced
+            session.Unwritten.Remove(verb); // the request was withdrawn or replaced
         }
 
         return VolumeRequests.Read(session.Volume.Value.Metadata.Annotations, time.GetUtcNow(), session.Pending, record)
             .Without(session.Unwritten.Keys);
     }
 
-    public IReadOnlyList<RequestAnswer> Answer(
+    public IReadOnlyList<SettledRequest> Answer(
         VolumeSession session, VolumeRequests requests, IReadOnlyList<SettledRequest> settled)
     {
-        List<RequestAnswer> answers = [.. session.Unwritten.Values.Select(one => one.Answer), .. requests.Unreadable];
+        List<SettledRequest> answers = [.. session.Unwritten.Values.Select(one => one.Answer), .. requests.Unreadable];
         foreach (SettledRequest one in settled)
         {
-            (string name, string? value) = one.Verb switch
+            if (requests.Has(one.Verb) && answers.All(a => a.Verb != one.Verb) && (one.Done || HasWaited(session.Pending[one.Verb])))
             {
-                RequestVerb.Switchover => (RequestName.Switchover, requests.SwitchOverTo),
-                RequestVerb.Failover => (RequestName.Failover, requests.Failover is { } f ? $"{f.OfTerm}/{f.ForceUid}" : null),
-                RequestVerb.Checkpoint => (RequestName.Checkpoint, requests.Checkpoint),
-                RequestVerb.Resync => (RequestName.Resync, requests.Resync),
-                RequestVerb.Verify => (RequestName.Verify, requests.Verify),
-                _ => throw new InvalidOperationException($"no request {one.Verb}"),
-            };
-            if (value is null || answers.Any(j => j.Name == name))
-            {
-                continue;
-            }
-
-            if (one.Done || HasWaited(session.Pending[name]))
-            {
-                answers.Add(new(name, one.Done ? RequestOutcome.Fulfilled : RequestOutcome.Refused, one.Message));
+                answers.Add(one);
             }
         }
 
-        return [.. answers.Select(
-            j => j.Value.Length > 0 ? j : j with { Value = requests.Given.GetValueOrDefault(RequestAnnotation.Of(j.Name)[0], "") })];
+        return answers;
     }
 
-    public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<RequestAnswer> answers) =>
+    public ReplicatedVolumeStatus WithLastRequest(ReplicatedVolumeStatus status, IReadOnlyList<SettledRequest> answers) =>
         answers is [.., var latest] ? status with { LastRequest = ToStatus(latest) } : status;
 
     /// <summary>Keeps answers until their annotations are removed, so that no request runs again after a failed write.</summary>
-    public static void KeepUnwritten(VolumeSession session, IReadOnlyList<RequestAnswer> answers)
+    public static void KeepUnwritten(VolumeSession session, VolumeRequests requests, IReadOnlyList<SettledRequest> answers)
     {
-        foreach (RequestAnswer answer in answers)
+        foreach (SettledRequest answer in answers)
         {
-            session.Unwritten[answer.Name] = (answer.Value, answer);
+            session.Unwritten[answer.Verb] = (requests.Given.GetValueOrDefault(RequestAnnotation.Of(answer.Verb)[0], ""), answer);
         }
     }
 
     /// <summary>Call this after the answers were written to the status.</summary>
-    public async Task CloseAsync(VolumeSession session, IReadOnlyList<RequestAnswer> answers, CancellationToken token)
+    public async Task CloseAsync(VolumeSession session, IReadOnlyList<SettledRequest> answers, CancellationToken token)
     {
-        foreach (RequestAnswer request in answers)
+        foreach (SettledRequest request in answers)
         {
-            bool done = request.Outcome == RequestOutcome.Fulfilled;
-            log.RequestSettled(session.Volume.Key.ToString(), request.Name, request.Outcome.ToString(), request.Message);
-            events.Send(session.Volume, new(
-                done ? EventReason.RequestFulfilled : EventReason.RequestRefused, $"{request.Name}: {request.Message}", IsWarning: !done));
-            if (await TryRemoveAsync(session, request, token))
+            RequestStatus status = ToStatus(request);
+            log.RequestSettled(session.Volume.Key.ToString(), status.Verb, status.Outcome.ToString(), status.Message);
+            string reason = request.Done ? EventReason.RequestFulfilled : EventReason.RequestRefused;
+            events.Send(session.Volume, new(reason, $"{status.Verb}: {status.Message}", IsWarning: !request.Done));
+            if (await TryRemoveAsync(session, request.Verb, session.Unwritten[request.Verb].Value, token))
             {
-                session.Unwritten.Remove(request.Name);
-                session.Pending.Remove(request.Name);
+                session.Unwritten.Remove(request.Verb);
+                session.Pending.Remove(request.Verb);
             }
         }
     }
 
-    private static string? ValueOf(Resource<ReplicatedVolume> volume, string request) =>
-        volume.Metadata.Annotations is { } present && present.TryGetValue(RequestAnnotation.Of(request)[0], out string? value)
+    private static string? ValueOf(Resource<ReplicatedVolume> volume, RequestVerb verb) =>
+        volume.Metadata.Annotations is { } present && present.TryGetValue(RequestAnnotation.Of(verb)[0], out string? value)
             ? value
             : null;
 
     private bool HasWaited(PendingRequest request) => time.GetElapsedTime(request.BlockedSince ??= time.GetTimestamp()) >= RefusalDelay;
 
-    private async Task<bool> TryRemoveAsync(VolumeSession session, RequestAnswer request, CancellationToken token)
+    private async Task<bool> TryRemoveAsync(VolumeSession session, RequestVerb verb, string value, CancellationToken token)
     {
-        JsonObject annotations = new(RequestAnnotation.Of(request.Name).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
+        JsonObject annotations = new(RequestAnnotation.Of(verb).Select(a => KeyValuePair.Create(a, (JsonNode?)null)));
         Resource<ReplicatedVolume>? latest = session.Volume;
         for (int attempt = 0; attempt < MaxAttempts && latest is not null && latest.Uid == session.Uid
-            && ValueOf(latest, request.Name) == request.Value; attempt++)
+            && ValueOf(latest, verb) == value; attempt++)
         {
             JsonObject patch = new()
             {
@@ -130,13 +114,13 @@ internal sealed class RequestHandler(IKubernetes api, VolumeEventSender events, 
         }
 
         session.Wrote(latest);
-        return latest is null || ValueOf(latest, request.Name) != request.Value;
+        return latest is null || ValueOf(latest, verb) != value;
     }
 
-    private RequestStatus ToStatus(RequestAnswer request) => new()
+    private RequestStatus ToStatus(SettledRequest request) => new()
     {
-        Verb = request.Name,
-        Outcome = request.Outcome,
+        Verb = request.Verb.ToString().ToLowerInvariant(),
+        Outcome = request.Done ? RequestOutcome.Fulfilled : RequestOutcome.Refused,
         Message = request.Message,
         Time = time.GetUtcNow(),
     };

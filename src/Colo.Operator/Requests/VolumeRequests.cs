@@ -1,7 +1,6 @@
 using System.Globalization;
 using Colo.Contracts;
 using Colo.Control;
-using RequestOutcome = Colo.Contracts.RequestOutcome;
 
 namespace Colo.Operator.Requests;
 
@@ -32,30 +31,15 @@ public static class RequestAnnotation
     /// <summary>Appended to a request's annotation: when it was made (RFC 3339).</summary>
     public const string RequestedAt = ".requested-at";
 
-    public static IReadOnlyList<string> Of(string name) => name switch
+    public static IReadOnlyList<string> Of(RequestVerb verb) => verb switch
     {
-        RequestName.Switchover => [Switchover, Switchover + RequestedAt],
-        RequestName.Checkpoint => [Checkpoint, Checkpoint + RequestedAt],
-        RequestName.Failover => [Failover, AcceptDataLoss, RecoveryPoint, Failover + RequestedAt],
-        RequestName.Resync => [Resync, Resync + RequestedAt],
-        RequestName.Verify => [Verify, Verify + RequestedAt],
-        _ => throw new ArgumentOutOfRangeException(nameof(name), name, "no such request"),
+        RequestVerb.Switchover => [Switchover, Switchover + RequestedAt],
+        RequestVerb.Checkpoint => [Checkpoint, Checkpoint + RequestedAt],
+        RequestVerb.Failover => [Failover, AcceptDataLoss, RecoveryPoint, Failover + RequestedAt],
+        RequestVerb.Resync => [Resync, Resync + RequestedAt],
+        RequestVerb.Verify => [Verify, Verify + RequestedAt],
+        _ => throw new ArgumentOutOfRangeException(nameof(verb), verb, "no such request"),
     };
-}
-
-public static class RequestName
-{
-    public const string Switchover = "switchover";
-    public const string Checkpoint = "checkpoint";
-    public const string Failover = "failover";
-    public const string Resync = "resync";
-    public const string Verify = "verify";
-}
-
-public sealed record RequestAnswer(string Name, RequestOutcome Outcome, string Message)
-{
-    /// <summary>The annotation's value when the request was evaluated. If it has another value later, that is a new request.</summary>
-    public string Value { get; init; } = "";
 }
 
 /// <summary>The timers of one unanswered request.</summary>
@@ -84,51 +68,51 @@ public sealed record VolumeRequests
 
     public IReadOnlyDictionary<string, string> Given { get; private init; } = new Dictionary<string, string>();
 
-    public IReadOnlyList<RequestAnswer> Unreadable { get; private init; } = [];
+    public IReadOnlyList<SettledRequest> Unreadable { get; private init; } = [];
 
     /// <summary>
     /// Updates the timers in <paramref name="pending"/>. A change of primary that the record already shows does not expire.
     /// </summary>
     public static VolumeRequests Read(
-        IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, IDictionary<string, PendingRequest> pending,
+        IReadOnlyDictionary<string, string>? annotations, DateTimeOffset now, IDictionary<RequestVerb, PendingRequest> pending,
         VolumeRecord? record = null)
     {
         string? Value(string key) => annotations is not null && annotations.TryGetValue(key, out string? value)
             ? Clean(value)
             : null;
 
-        List<RequestAnswer> unreadable = [];
-        string? Request(string name)
+        List<SettledRequest> unreadable = [];
+        string? Request(RequestVerb verb)
         {
-            string key = RequestAnnotation.Of(name)[0];
+            string key = RequestAnnotation.Of(verb)[0];
             if (Value(key) is not { } value)
             {
-                pending.Remove(name);
+                pending.Remove(verb);
                 return null;
             }
 
-            string text = string.Join(' ', RequestAnnotation.Of(name).Select(Value));
-            if (!pending.TryGetValue(name, out PendingRequest? known) || known.Text != text)
+            string text = string.Join(' ', RequestAnnotation.Of(verb).Select(Value));
+            if (!pending.TryGetValue(verb, out PendingRequest? known) || known.Text != text)
             {
                 bool hasTime = DateTimeOffset.TryParse(
                     Value(key + RequestAnnotation.RequestedAt), CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
                     out DateTimeOffset made);
-                pending[name] = new(text, hasTime && made < now ? made : now);
+                pending[verb] = new(text, hasTime && made < now ? made : now);
             }
 
             return value;
         }
 
-        string? failover = Request(RequestName.Failover);
+        string? failover = Request(RequestVerb.Failover);
         FailoverRequest? request = failover is null ? null : ReadFailover(
             failover, Value(RequestAnnotation.AcceptDataLoss), Value(RequestAnnotation.RecoveryPoint), unreadable);
         VolumeRequests read = new()
         {
-            SwitchOverTo = Node(Request(RequestName.Switchover), RequestName.Switchover, unreadable),
-            Checkpoint = Request(RequestName.Checkpoint),
+            SwitchOverTo = Node(Request(RequestVerb.Switchover), RequestVerb.Switchover, unreadable),
+            Checkpoint = Request(RequestVerb.Checkpoint),
             Failover = request,
-            Resync = Node(Request(RequestName.Resync), RequestName.Resync, unreadable),
-            Verify = Request(RequestName.Verify),
+            Resync = Node(Request(RequestVerb.Resync), RequestVerb.Resync, unreadable),
+            Verify = Request(RequestVerb.Verify),
             Unreadable = unreadable,
             Given = annotations ?? new Dictionary<string, string>(),
         };
@@ -136,14 +120,24 @@ public sealed record VolumeRequests
         return read.RefuseExpired(pending, now, record);
     }
 
-    public VolumeRequests Without(ICollection<string> names) => names.Count == 0 ? this : this with
+    public bool Has(RequestVerb verb) => verb switch
     {
-        SwitchOverTo = names.Contains(RequestName.Switchover) ? null : SwitchOverTo,
-        Checkpoint = names.Contains(RequestName.Checkpoint) ? null : Checkpoint,
-        Failover = names.Contains(RequestName.Failover) ? null : Failover,
-        Resync = names.Contains(RequestName.Resync) ? null : Resync,
-        Verify = names.Contains(RequestName.Verify) ? null : Verify,
-        Unreadable = [.. Unreadable.Where(one => !names.Contains(one.Name))],
+        RequestVerb.Switchover => SwitchOverTo is not null,
+        RequestVerb.Checkpoint => Checkpoint is not null,
+        RequestVerb.Failover => Failover is not null,
+        RequestVerb.Resync => Resync is not null,
+        RequestVerb.Verify => Verify is not null,
+        _ => throw new ArgumentOutOfRangeException(nameof(verb), verb, "no such request"),
+    };
+
+    public VolumeRequests Without(ICollection<RequestVerb> verbs) => verbs.Count == 0 ? this : this with
+    {
+        SwitchOverTo = verbs.Contains(RequestVerb.Switchover) ? null : SwitchOverTo,
+        Checkpoint = verbs.Contains(RequestVerb.Checkpoint) ? null : Checkpoint,
+        Failover = verbs.Contains(RequestVerb.Failover) ? null : Failover,
+        Resync = verbs.Contains(RequestVerb.Resync) ? null : Resync,
+        Verify = verbs.Contains(RequestVerb.Verify) ? null : Verify,
+        Unreadable = [.. Unreadable.Where(one => !verbs.Contains(one.Verb))],
     };
 
     public VolumeIntent ToIntent(bool isBeingDeleted) => new()
@@ -156,16 +150,17 @@ public sealed record VolumeRequests
         Delete = isBeingDeleted,
     };
 
-    private VolumeRequests RefuseExpired(IDictionary<string, PendingRequest> pending, DateTimeOffset now, VolumeRecord? record)
+    private VolumeRequests RefuseExpired(IDictionary<RequestVerb, PendingRequest> pending, DateTimeOffset now, VolumeRecord? record)
     {
         VolumeIntent started = ToIntent(isBeingDeleted: false).OnlyStarted(record);
-        bool HasStarted(string name) =>
-            (name, started) is (RequestName.Failover, { Failover: not null }) or (RequestName.Switchover, { SwitchOverTo: not null });
-        RequestAnswer Refusal(string name) => new(name, RequestOutcome.Refused,
-            $"expired: it was made at {pending[name].Made:u}, and it is {now:u} now. A request must start within "
+        bool HasStarted(RequestVerb verb) =>
+            (verb, started) is (RequestVerb.Failover, { Failover: not null }) or (RequestVerb.Switchover, { SwitchOverTo: not null });
+        SettledRequest Refusal(RequestVerb verb) => new(verb, false,
+            $"expired: it was made at {pending[verb].Made:u}, and it is {now:u} now. A request must start within "
             + $"{VolumeIntent.RequestLifetime.TotalSeconds:0} s. Check the status and the client's clock, then repeat the request");
 
-        string[] expired = [.. pending.Keys.Where(name => now - pending[name].Made > VolumeIntent.RequestLifetime && !HasStarted(name))];
+        RequestVerb[] expired =
+            [.. pending.Keys.Where(verb => now - pending[verb].Made > VolumeIntent.RequestLifetime && !HasStarted(verb))];
         VolumeRequests rest = Without(expired);
         return rest with { Unreadable = [.. rest.Unreadable, .. expired.Select(Refusal)] };
     }
@@ -176,11 +171,11 @@ public sealed record VolumeRequests
         return Printable.Of(text.Length > MaxValueLength ? text[..MaxValueLength] : text);
     }
 
-    private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<RequestAnswer> unreadable)
+    private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<SettledRequest> unreadable)
     {
         if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || ofTerm <= 0)
         {
-            unreadable.Add(new(RequestName.Failover, RequestOutcome.Refused,
+            unreadable.Add(new(RequestVerb.Failover, false,
                 $"{RequestAnnotation.Failover}: expected the current term (status.term), not '{term}'"));
             return null;
         }
@@ -189,19 +184,18 @@ public sealed record VolumeRequests
         if (recoveryPoint is not null && point is null)
         {
             string allowed = string.Join(" or ", Choice.Names<RecoveryPoint>());
-            unreadable.Add(
-                new(RequestName.Failover, RequestOutcome.Refused, $"{RequestAnnotation.RecoveryPoint}: {allowed}, not '{recoveryPoint}'"));
+            unreadable.Add(new(RequestVerb.Failover, false, $"{RequestAnnotation.RecoveryPoint}: {allowed}, not '{recoveryPoint}'"));
             return null;
         }
 
         return new FailoverRequest(ofTerm, point, acceptedUid, acceptedUid is not null);
     }
 
-    private static string? Node(string? value, string name, List<RequestAnswer> unreadable)
+    private static string? Node(string? value, RequestVerb verb, List<SettledRequest> unreadable)
     {
         if (value is { Length: 0 })
         {
-            unreadable.Add(new(name, RequestOutcome.Refused, $"{RequestAnnotation.Of(name)[0]}: expected the name of a node, not ''"));
+            unreadable.Add(new(verb, false, $"{RequestAnnotation.Of(verb)[0]}: expected the name of a node, not ''"));
             return null;
         }
 

@@ -26,13 +26,13 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
     {
         string name = session.Volume.Key.ToString();
         string? state = outcome.Plan?.State.ToString();
-        foreach (ReconcileEvent happened in outcome.Events)
+        foreach (VolumeEvent happened in outcome.Events)
         {
-            if (happened.Failed)
+            if (happened.IsWarning)
             {
                 ReportFailure(session, outcome, happened.Message);
             }
-            else if (happened.Kind != state)
+            else if (happened.Reason != state)
             {
                 log.ActionDone(name, happened.Message);
             }

@@ -29,10 +29,10 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     /// <summary>A factor from 1 to 2, so that the status heartbeats of all volumes are not due together.</summary>
     public double HeartbeatJitter { get; } = 1 + Random.Shared.NextDouble();
 
-    public Dictionary<string, PendingRequest> Pending { get; } = new(StringComparer.Ordinal);
+    public Dictionary<RequestVerb, PendingRequest> Pending { get; } = [];
 
-    /// <summary>Annotation values and unwritten answers, by request name. These requests do not run again.</summary>
-    public Dictionary<string, (string Value, RequestAnswer Answer)> Unwritten { get; } = new(StringComparer.Ordinal);
+    /// <summary>Annotation values and unwritten answers. These requests do not run again.</summary>
+    public Dictionary<RequestVerb, (string Value, SettledRequest Answer)> Unwritten { get; } = [];
 
     public long? ServedTerm { get; set; }
 

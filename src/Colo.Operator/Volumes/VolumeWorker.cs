@@ -158,8 +158,8 @@ internal sealed class VolumeWorker(
             return outcome.RequeueAfter;
         }
 
-        IReadOnlyList<RequestAnswer> answers = requestHandler.Answer(session, requests, outcome.Settled);
-        RequestHandler.KeepUnwritten(session, answers);
+        IReadOnlyList<SettledRequest> answers = requestHandler.Answer(session, requests, outcome.Settled);
+        RequestHandler.KeepUnwritten(session, requests, answers);
         if (outcome.Plan is null || answers.Count > 0 || (outcome.Plan.State == VolumeState.TakingOver && !outcome.Worked))
         {
             ReplicatedVolumeStatus status = Complete(session, outcome.Status, outcome.Plan, outcome.Seen);

@@ -81,7 +81,7 @@ public sealed class StatusViewTests
             Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
             Status = status,
         },
-        [new VolumeEvent(Now.AddSeconds(-3), "Protected", "in sync")]);
+        [new LoggedEvent(Now.AddSeconds(-3), new("Protected", "in sync"))]);
 
     private static ReplicatedVolumeStatus Status() => new()
     {

@@ -2,7 +2,6 @@ using Colo.Cli.Local;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Testing;
-using RequestOutcome = Colo.Cli.Local.RequestOutcome;
 
 namespace Colo.Cli.Tests;
 
@@ -37,12 +36,12 @@ public sealed class VolumeLoopTests : IDisposable
         await StartAsync(SecondaryState.InSync);
         records.Delete();
 
-        Task<RequestOutcome> plain = FailOverAsync(new(1));
+        Task<SettledRequest> plain = FailOverAsync(new(1));
         await ReconcileAsync();
         saved.Failover.ShouldBeNull();
         (await plain).Message.ShouldContain("only a forced failover");
 
-        Task<RequestOutcome> forced = FailOverAsync(new(1, null, "v", AcceptDataLoss: true));
+        Task<SettledRequest> forced = FailOverAsync(new(1, null, "v", AcceptDataLoss: true));
         await ReconcileAsync();
         saved.Failover.ShouldNotBeNull();
         time.Now += VolumeIntent.RequestLifetime * 2;
@@ -55,9 +54,9 @@ public sealed class VolumeLoopTests : IDisposable
     public async Task A_forced_failover_replaces_a_pending_request_and_is_refused_if_it_names_a_future_term()
     {
         await StartAsync(SecondaryState.InSync);
-        Task<RequestOutcome> resync = loop.AskAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
+        Task<SettledRequest> resync = loop.AskAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
 
-        Task<RequestOutcome> forced = FailOverAsync(new(2, null, "v", AcceptDataLoss: true));
+        Task<SettledRequest> forced = FailOverAsync(new(2, null, "v", AcceptDataLoss: true));
         await ReconcileAsync();
 
         saved.ShouldBe(new VolumeIntent { RequestedAt = time.Now });
@@ -70,7 +69,7 @@ public sealed class VolumeLoopTests : IDisposable
     {
         await StartAsync(SecondaryState.InSync);
         records.Delete();
-        Task<RequestOutcome> plain = FailOverAsync(new(1));
+        Task<SettledRequest> plain = FailOverAsync(new(1));
         isFull = true;
 
         (await FailOverAsync(new(1, null, "v", AcceptDataLoss: true))).Message.ShouldContain("could not be saved");
@@ -113,7 +112,7 @@ public sealed class VolumeLoopTests : IDisposable
 
     private Task<VolumeOutcome> ReconcileAsync() => loop.ReconcileAsync(CancellationToken.None);
 
-    private Task<RequestOutcome> FailOverAsync(FailoverRequest request) =>
+    private Task<SettledRequest> FailOverAsync(FailoverRequest request) =>
         loop.AskAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
 
     private void Save(VolumeIntent intent) => saved = isFull ? throw new IOException("No space left on device") : intent;

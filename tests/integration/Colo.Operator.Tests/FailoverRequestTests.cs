@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Operator.Requests;
 
 namespace Colo.Operator.Tests;
@@ -24,6 +25,6 @@ public sealed class FailoverRequestTests
             annotations.Add(RequestAnnotation.RecoveryPoint, point);
         }
 
-        return VolumeRequests.Read(annotations, DateTimeOffset.UnixEpoch, new Dictionary<string, PendingRequest>(StringComparer.Ordinal));
+        return VolumeRequests.Read(annotations, DateTimeOffset.UnixEpoch, new Dictionary<RequestVerb, PendingRequest>());
     }
 }

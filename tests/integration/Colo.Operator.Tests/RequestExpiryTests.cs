@@ -10,7 +10,7 @@ namespace Colo.Operator.Tests;
 public sealed class RequestExpiryTests
 {
     private static readonly DateTimeOffset Made = new(2026, 1, 1, 12, 0, 0, TimeSpan.Zero);
-    private readonly Dictionary<string, PendingRequest> taken = new(StringComparer.Ordinal);
+    private readonly Dictionary<RequestVerb, PendingRequest> taken = [];
 
     [Fact]
     public void A_request_that_no_operator_took_up_in_time_is_refused_as_expired()

@@ -71,12 +71,12 @@ internal sealed class SimOperator
                 }
             }
 
-            foreach (ReconcileEvent happened in result.Events.Where(e => e.Failed || e.Kind != Situation.ToString()))
+            foreach (VolumeEvent happened in result.Events.Where(e => e.IsWarning || e.Reason != Situation.ToString()))
             {
-                world.Trace.Log($"{process.Name} {happened.Kind}: {happened.Message}");
-                if (!happened.Failed)
+                world.Trace.Log($"{process.Name} {happened.Reason}: {happened.Message}");
+                if (!happened.IsWarning)
                 {
-                    world.Coverage.Count($"action:{happened.Kind}");
+                    world.Coverage.Count($"action:{happened.Reason}");
                 }
             }
 

@@ -55,7 +55,7 @@ public sealed class GrowthTests
         await volume.UntilAsync(r => r.Status.Message.Contains("holds a complete older copy"), "the stale copy is offered");
 
         volume.Intent = new() { Failover = new(volume.Record.Term, ForceUid: VolumeFixture.Uid, AcceptDataLoss: true) };
-        VolumeOutcome promoted = await volume.UntilAsync(r => r.Events.Any(e => e.Kind == "Promote"), "the stale copy is promoted");
+        VolumeOutcome promoted = await volume.UntilAsync(r => r.Events.Any(e => e.Reason == "Promote"), "the stale copy is promoted");
 
         promoted.Status.Size.ShouldBe(Larger);
         await RunAsync(stale.GuestUri(VolumeFixture.Uid), "read -P 0 16M 32M");

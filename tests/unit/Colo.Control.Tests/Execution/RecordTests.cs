@@ -216,7 +216,7 @@ public sealed class RecordTests
         await primary.StartAsync();
         await volume[first.Secondary].StartAsync();
         await volume.UntilAsync(
-            r => r.Events.Any(e => e.Failed && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
+            r => r.Events.Any(e => e.IsWarning && e.Message.Contains("there is no replica", StringComparison.Ordinal)), "the agent refuses");
         (await primary.FindStatusAsync(VolumeFixture.Uid)).ShouldBeNull();
 
         await primary.KillAsync();

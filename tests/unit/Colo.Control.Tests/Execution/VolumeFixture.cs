@@ -60,7 +60,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
     /// <summary>Fronts that are added to the reports of these nodes. Each of them has a pod.</summary>
     public Dictionary<string, FrontStatus> Fronts { get; } = new(StringComparer.Ordinal);
 
-    public List<ReconcileEvent> Events { get; } = [];
+    public List<VolumeEvent> Events { get; } = [];
 
     public List<SettledRequest> Settled { get; } = [];
 
@@ -158,7 +158,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
             throw new TimeoutException(
                 string.Join('\n', [
                     $"{e.Message}; it is {last?.Plan?.State}: {last?.Status.Message}",
-                    .. Events.Where(v => v.Failed).Select(v => v.Message).Distinct(StringComparer.Ordinal), .. told]),
+                    .. Events.Where(v => v.IsWarning).Select(v => v.Message).Distinct(StringComparer.Ordinal), .. told]),
                 e);
         }
 

@@ -1,6 +1,8 @@
+using Colo.Control;
+
 namespace Colo.Cli.Local;
 
-public sealed record VolumeEvent(DateTimeOffset Time, string Kind, string Message);
+public sealed record LoggedEvent(DateTimeOffset Time, VolumeEvent Event);
 
 public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter log)
 {
@@ -9,10 +11,10 @@ public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter lo
     /// <summary>A retried step alternates between a few events.</summary>
     private const int Remembered = 4;
 
-    private readonly Queue<VolumeEvent> events = new();
-    private readonly Queue<(string Kind, string Message)> recent = new();
+    private readonly Queue<LoggedEvent> events = new();
+    private readonly Queue<VolumeEvent> recent = new();
 
-    public IReadOnlyList<VolumeEvent> Latest
+    public IReadOnlyList<LoggedEvent> Latest
     {
         get
         {
@@ -23,28 +25,28 @@ public sealed class VolumeEvents(string volume, TimeProvider time, TextWriter lo
         }
     }
 
-    public void Add(string kind, string message)
+    public void Add(VolumeEvent happened)
     {
         lock (events)
         {
-            if (recent.Contains((kind, message)))
+            if (recent.Contains(happened))
             {
                 return;
             }
 
-            recent.Enqueue((kind, message));
+            recent.Enqueue(happened);
             if (recent.Count > Remembered)
             {
                 recent.Dequeue();
             }
 
-            events.Enqueue(new VolumeEvent(time.GetUtcNow(), kind, message));
+            events.Enqueue(new LoggedEvent(time.GetUtcNow(), happened));
             while (events.Count > Kept)
             {
                 events.Dequeue();
             }
         }
 
-        log.TryWriteLine($"{time.GetUtcNow():O} {volume} {kind}: {message}");
+        log.TryWriteLine($"{time.GetUtcNow():O} {volume} {happened.Reason}: {happened.Message}");
     }
 }

@@ -1,7 +1,5 @@
 namespace Colo.Operator.Events;
 
-public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
-
 /// <summary>Event reasons. Alerts depend on these names. The reasons of the condition SpecApplied are sent as Events too.</summary>
 public static class EventReason
 {
