@@ -131,7 +131,7 @@ metadata: {name: demo}
 spec:
   size: ${VOLUME_MIB}Mi
   buffer: {medium: $medium, sizeLimit: 1400Mi}
-  checkpoint: {interval: 0}        # only when the demo asks for one
+  checkpoint: {interval: 0}        # only when the demo requests one
   failover: {policy: Automatic, recoveryPoint: LatestWrite, heartbeatTimeout: 1s}
 YAML
 }

@@ -71,7 +71,7 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>
     public IReadOnlyList<ReplicaStatus> Replicas { get; init; } = [];
 
-    /// <summary>Nodes that ask to use the volume and may not use it now. At most 8 are listed.</summary>
+    /// <summary>Nodes that wait for access to the volume. At most 8 are listed.</summary>
     public IReadOnlyList<WaitingConsumer>? WaitingConsumers { get; init; }
 
     /// <summary>The NBD endpoint for the guest.</summary>

@@ -8,11 +8,11 @@ public static class VolumeCapabilities
     public const string Ext4 = "ext4";
     public const string Xfs = "xfs";
 
-    /// <summary>Returns null if the capability is supported. Otherwise returns sentences that tell the user what to change.</summary>
+    /// <summary>Returns null if the capability is supported. Otherwise returns sentences that say what to change.</summary>
     public static string? WhyUnsupported(VolumeCapability? capability) => capability switch
     {
         null => "The volume capability is missing.",
-        { Block: null, Mount: null } => "The volume capability must ask for a block device or a filesystem.",
+        { Block: null, Mount: null } => "The volume capability must specify a block device or a filesystem.",
         { AccessMode: null or { Mode: Mode.Unknown } } => "The volume capability has no access mode.",
         { AccessMode.Mode: Mode.MultiNodeMultiWriter, Mount: not null } =>
             "ReadWriteMany needs volumeMode Block, because two nodes that mount one filesystem would destroy it. "

@@ -228,9 +228,9 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     /// <summary>Returns the PID that holds a conflicting lock, or null. The kernel reports none for OFD locks.</summary>
     public int? LockHolder(bool exclusive)
     {
-        FileLock asked = new() { Type = exclusive ? Constants.F_WRLCK : Constants.F_RDLCK };
-        bool known = Libc.Fcntl(Number, Constants.F_OFD_GETLK, &asked) >= 0 && asked.Type != Constants.F_UNLCK && asked.Pid > 0;
-        return known ? asked.Pid : null;
+        FileLock query = new() { Type = exclusive ? Constants.F_WRLCK : Constants.F_RDLCK };
+        bool known = Libc.Fcntl(Number, Constants.F_OFD_GETLK, &query) >= 0 && query.Type != Constants.F_UNLCK && query.Pid > 0;
+        return known ? query.Pid : null;
     }
 
     /// <summary>

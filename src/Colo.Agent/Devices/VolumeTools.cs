@@ -68,7 +68,7 @@ internal sealed class VolumeTools(string socketPath, string key)
     {
         await RunAsync("mkdir", "-p", path);
 
-        // The superblock of ext4 can ask for a kernel panic at the first error, and another node may have written it.
+        // The superblock of ext4 can request a kernel panic at the first error, and another node may have written it.
         string defaults = filesystem == "ext4" ? "errors=remount-ro" : "defaults";
         await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend(defaults)), device.Path, path);
     }
@@ -76,7 +76,7 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <summary>Makes a loop device as large as its file.</summary>
     public async Task GrowDeviceAsync(LoopDevice device, long lengthBytes)
     {
-        // Older kernels use the file size that they have cached. Asking for the file's inode makes them read its attributes again.
+        // Older kernels use the file size that they have cached. A query of the file's inode makes them read its attributes again.
         await RunAsync("losetup", "--list", "--output", "BACK-INO", device.Path);
         await RunAsync("losetup", "--set-capacity", device.Path);
         if (device.LengthBytes < lengthBytes)

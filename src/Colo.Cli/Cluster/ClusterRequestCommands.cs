@@ -19,7 +19,7 @@ internal static class ClusterRequestCommands
     public static Command Checkpoint()
     {
         Command command = new("checkpoint", "Take a checkpoint now") { Volume, Wait };
-        command.SetAction((parsed, token) => AskAsync(parsed, _ => VolumeRequest.Checkpoint(), token));
+        command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Checkpoint(), token));
         return command.OnCluster();
     }
 
@@ -28,7 +28,7 @@ internal static class ClusterRequestCommands
         Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
         Command command = new("switchover", "Swap primary and secondary without losing a write") { Volume, to, Wait };
         command.SetAction(
-            (parsed, token) => AskAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
+            (parsed, token) => RequestAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
         return command.OnCluster();
     }
 
@@ -57,7 +57,7 @@ internal static class ClusterRequestCommands
             }
         });
         command.SetAction(
-            (parsed, token) => AskAsync(parsed, volume => FailOver(volume, parsed.GetValue(accept), parsed.GetValue(point)), token));
+            (parsed, token) => RequestAsync(parsed, volume => FailOver(volume, parsed.GetValue(accept), parsed.GetValue(point)), token));
         return command.OnCluster();
     }
 
@@ -65,7 +65,7 @@ internal static class ClusterRequestCommands
     {
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
         Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { Volume, node, Wait };
-        command.SetAction((parsed, token) => AskAsync(parsed, _ => VolumeRequest.Resync(parsed.GetValue(node)!), token));
+        command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Resync(parsed.GetValue(node)!), token));
         return command.OnCluster();
     }
 
@@ -73,7 +73,7 @@ internal static class ClusterRequestCommands
     {
         Command command = new(
             "verify", "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed") { Volume, Wait };
-        command.SetAction((parsed, token) => AskAsync(parsed, _ => VolumeRequest.Verify(), token, (client, volume, request) =>
+        command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Verify(), token, (client, volume, request) =>
             VerifyWatch.UntilEndedAsync(client, volume, request.Value, parsed.GetValue(ClusterOptions.Timeout)?.Value, token)));
         return command.OnCluster();
     }
@@ -95,7 +95,7 @@ internal static class ClusterRequestCommands
     }
 
     /// <param name="follow">Waits for completion if the request only starts an operation.</param>
-    private static async Task<int> AskAsync(
+    private static async Task<int> RequestAsync(
         ParseResult parsed, Func<ClusterVolume, VolumeRequest> makeRequest, CancellationToken token,
         Func<VolumeClient, ClusterVolume, VolumeRequest, Task<int>>? follow = null)
     {
@@ -108,7 +108,7 @@ internal static class ClusterRequestCommands
         string what = $"{request.Verb} of {volume.Namespace}/{volume.Name}";
         bool wait = parsed.GetValue(Wait);
         OperatorLease? lease = wait ? await OperatorLease.LookAsync(cluster, token) : null;
-        ClusterVolume asked = await client.PatchAsync(volume, request.MergePatch(volume.Uid), token);
+        ClusterVolume patched = await client.PatchAsync(volume, request.MergePatch(volume.Uid), token);
         if (lease is null)
         {
             Console.WriteLine($"{what} is requested");
@@ -120,7 +120,7 @@ internal static class ClusterRequestCommands
         RequestStatus? outcome;
         try
         {
-            outcome = await new RequestOutcomeWatch(client, request, volume, Console.Error).WaitForResultAsync(asked, limit.Token);
+            outcome = await new RequestOutcomeWatch(client, request, volume, Console.Error).WaitForResultAsync(patched, limit.Token);
         }
         catch (OperationCanceledException) when (token.IsCancellationRequested)
         {

@@ -29,10 +29,10 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
     private long? takenAt;
     private VolumePhase printedPhase = before.Status.Phase;
 
-    /// <param name="asked">The volume just after the request was written.</param>
+    /// <param name="patched">The volume just after the request was written.</param>
     /// <returns>Null: the annotation was removed without a result.</returns>
     /// <exception cref="CommandException">The volume was deleted, or another request replaced this one.</exception>
-    public async Task<RequestStatus?> WaitForResultAsync(ClusterVolume asked, CancellationToken token)
+    public async Task<RequestStatus?> WaitForResultAsync(ClusterVolume patched, CancellationToken token)
     {
         Informer<JsonObject> informer = client.Follow(before.Namespace, before.Name);
         Channel<ClusterVolume?> states = Channel.CreateUnbounded<ClusterVolume?>();
@@ -44,7 +44,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
             while (true)
             {
                 (bool seen, ClusterVolume? volume) = await NextAsync(states.Reader, informer, token);
-                if (seen && volume?.IsAtLeastAsNewAs(asked) != false && Evaluate(volume) is { } outcome)
+                if (seen && volume?.IsAtLeastAsNewAs(patched) != false && Evaluate(volume) is { } outcome)
                 {
                     return outcome;
                 }

@@ -15,7 +15,7 @@ internal static class RequestCommands
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("checkpoint", "Take a checkpoint now") { volume, timeout };
         command.SetAction((parsed, token) =>
-            AskAsync(parsed.Layout(), new ControlRequest("checkpoint", parsed.GetValue(volume)), parsed.GetValue(timeout), token));
+            RequestAsync(parsed.Layout(), new ControlRequest("checkpoint", parsed.GetValue(volume)), parsed.GetValue(timeout), token));
         return command;
     }
 
@@ -25,7 +25,7 @@ internal static class RequestCommands
         Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the result", 60);
         Command command = new("switchover", "Swap primary and secondary without losing a write") { volume, to, timeout };
-        command.SetAction((parsed, token) => AskAsync(
+        command.SetAction((parsed, token) => RequestAsync(
             parsed.Layout(), new ControlRequest("switchover", parsed.GetValue(volume)) { To = parsed.GetValue(to) },
             parsed.GetValue(timeout), token));
         return command;
@@ -60,7 +60,7 @@ internal static class RequestCommands
         command.SetAction((parsed, token) =>
         {
             FailoverRequest failover = new(0, parsed.GetValue(point), parsed.GetValue(accept), parsed.GetValue(accept) is not null);
-            return AskAsync(parsed.Layout(), new ControlRequest("failover", parsed.GetValue(volume)) { Failover = failover },
+            return RequestAsync(parsed.Layout(), new ControlRequest("failover", parsed.GetValue(volume)) { Failover = failover },
                 parsed.GetValue(timeout), token);
         });
         return command;
@@ -72,7 +72,7 @@ internal static class RequestCommands
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
         Option<Duration> timeout = CommonOptions.Timeout("How long to wait for the start", 60);
         Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { volume, node, timeout };
-        command.SetAction((parsed, token) => AskAsync(
+        command.SetAction((parsed, token) => RequestAsync(
             parsed.Layout(), new ControlRequest("resync", parsed.GetValue(volume)) { To = parsed.GetValue(node) },
             parsed.GetValue(timeout), token));
         return command;
@@ -127,7 +127,7 @@ internal static class RequestCommands
         return command;
     }
 
-    private static async Task<int> AskAsync(LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
+    private static async Task<int> RequestAsync(LocalLayout layout, ControlRequest request, TimeSpan timeout, CancellationToken token)
     {
         long start = Stopwatch.GetTimestamp();
         ControlReply reply = await RequireAsync(layout, request, timeout, token);
@@ -142,7 +142,7 @@ internal static class RequestCommands
         limit.CancelAfter(timeout);
         try
         {
-            ControlReply reply = await new ControlClient(layout).AskAsync(request, limit.Token);
+            ControlReply reply = await new ControlClient(layout).SendAsync(request, limit.Token);
             return reply.Done ? reply : throw new CommandException(ExitCode.Failed, $"{request.Verb} failed: {reply.Message}");
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)

@@ -112,7 +112,7 @@ internal static class StatusCommand
         LocalLayout layout, string? volume, CancellationToken token)
     {
         LocalState state = LocalState.LoadRequired(layout);
-        ControlReply? reply = await new ControlClient(layout).TryAskAsync(new ControlRequest("status", volume), token);
+        ControlReply? reply = await new ControlClient(layout).TrySendAsync(new ControlRequest("status", volume), token);
         IReadOnlyList<VolumeReport> reports = reply?.Volumes ?? await DirectStatus.ReadAsync(layout, state, token);
         reports = [.. reports.Where(r => volume is null || r.Volume.Metadata.Name == volume)];
         return reports.Count == 0 && volume is not null

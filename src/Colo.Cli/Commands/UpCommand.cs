@@ -33,16 +33,16 @@ internal static class UpCommand
     private static async Task<int> RunAsync(
         LocalLayout layout, string[] files, bool foreground, bool restart, TimeSpan timeout, CancellationToken token)
     {
-        List<ReplicatedVolume> asked = ReadManifests(files);
+        List<ReplicatedVolume> manifests = ReadManifests(files);
         string binary = AgentBinary.Find();
 
         // Reject an invalid manifest before anything is created.
-        LocalState state = Merge(layout, LocalState.Load(layout), asked, restart);
+        LocalState state = Merge(layout, LocalState.Load(layout), manifests, restart);
         using (await InstallationLock.TakeAsync(layout, token))
         {
             // Another `up` may have added a volume meanwhile.
             LocalState? known = LocalState.Load(layout);
-            state = Merge(layout, known, asked, restart);
+            state = Merge(layout, known, manifests, restart);
             bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
             await StartAsync(layout, state, binary, foreground, hasNewPool, token);
         }
@@ -67,7 +67,7 @@ internal static class UpCommand
 
         if (ready is null)
         {
-            ControlReply? last = await new ControlClient(layout).TryAskAsync(new ControlRequest("status"), token);
+            ControlReply? last = await new ControlClient(layout).TrySendAsync(new ControlRequest("status"), token);
             string reasons = string.Concat((last?.Volumes ?? []).Where(v => v.Volume.Status!.Phase != VolumePhase.Protected)
                 .Select(v => $"{v.Volume.Metadata.Name} is {v.Volume.Status!.Phase}: {v.Volume.Status.Message}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
@@ -79,7 +79,7 @@ internal static class UpCommand
         string[] refusals =
         [
             .. from report in ready
-               where asked.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
+               where manifests.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
                let refusal = Unapplied(report.Volume.Status!, UnappliedSpec.CannotGrow)
                where refusal is not null
                select $"{report.Volume.Metadata.Name}: {refusal.Message}",
@@ -153,9 +153,9 @@ internal static class UpCommand
         return volumes;
     }
 
-    private static LocalState Merge(LocalLayout layout, LocalState? known, List<ReplicatedVolume> asked, bool restart)
+    private static LocalState Merge(LocalLayout layout, LocalState? known, List<ReplicatedVolume> manifests, bool restart)
     {
-        if (known is null && asked.Count == 0)
+        if (known is null && manifests.Count == 0)
         {
             throw new CommandException(ExitCode.Usage, "nothing is set up here yet: give a manifest with -f volume.yaml");
         }
@@ -163,7 +163,7 @@ internal static class UpCommand
         HashSet<int> taken = [];
         IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];
-        foreach (ReplicatedVolume volume in asked)
+        foreach (ReplicatedVolume volume in manifests)
         {
             Check(volume);
             int at = volumes.FindIndex(v => v.Name == volume.Metadata.Name);

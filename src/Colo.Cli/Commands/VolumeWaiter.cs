@@ -17,7 +17,7 @@ internal sealed class VolumeWaiter(LocalLayout layout, TextWriter progress)
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            ControlReply? reply = await client.TryAskAsync(new ControlRequest("status", name), token);
+            ControlReply? reply = await client.TrySendAsync(new ControlRequest("status", name), token);
             // A loop that has just started may not listen yet.
             if (reply is null && !await RunsAsync(loop, token))
             {

@@ -5,7 +5,7 @@ namespace Colo.Cli.Local;
 
 public sealed class ControlClient(LocalLayout layout)
 {
-    public async Task<ControlReply?> TryAskAsync(ControlRequest request, CancellationToken token)
+    public async Task<ControlReply?> TrySendAsync(ControlRequest request, CancellationToken token)
     {
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
@@ -32,8 +32,8 @@ public sealed class ControlClient(LocalLayout layout)
         }
     }
 
-    public async Task<ControlReply> AskAsync(ControlRequest request, CancellationToken token) =>
-        await TryAskAsync(request, token)
+    public async Task<ControlReply> SendAsync(ControlRequest request, CancellationToken token) =>
+        await TrySendAsync(request, token)
         ?? throw new CommandException(
             ExitCode.NotRunning, $"no control loop runs for {layout.Root}; `coloctl local up -f volume.yaml` starts one");
 }

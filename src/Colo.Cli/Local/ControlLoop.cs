@@ -89,8 +89,8 @@ public sealed class ControlLoop : IDisposable
     {
         if (request.Verb == "status")
         {
-            IEnumerable<VolumeLoop> asked = request.Volume is null ? loops.Values : loops.Values.Where(d => d.Name == request.Volume);
-            return new ControlReply(true, "") { Volumes = [.. asked.Select(d => new VolumeReport(d.Latest, d.Events.Latest))] };
+            IEnumerable<VolumeLoop> selected = request.Volume is null ? loops.Values : loops.Values.Where(d => d.Name == request.Volume);
+            return new ControlReply(true, "") { Volumes = [.. selected.Select(d => new VolumeReport(d.Latest, d.Events.Latest))] };
         }
 
         if (Find(request.Volume, out string fault) is not { } loop)
@@ -100,14 +100,14 @@ public sealed class ControlLoop : IDisposable
 
         SettledRequest? outcome = request.Verb switch
         {
-            "checkpoint" => await loop.AskAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }, token),
-            "failover" => await loop.AskAsync(RequestVerb.Failover,
+            "checkpoint" => await loop.RequestAsync(RequestVerb.Checkpoint, (intent, _) => intent with { Checkpoint = true }, token),
+            "failover" => await loop.RequestAsync(RequestVerb.Failover,
                 (intent, status) =>
                     intent with { Failover = (request.Failover ?? new FailoverRequest(0)) with { OfTerm = status.Term } }, token),
-            "switchover" => await loop.AskAsync(RequestVerb.Switchover,
+            "switchover" => await loop.RequestAsync(RequestVerb.Switchover,
                 (intent, status) => intent with { SwitchOverTo = request.To ?? status.CurrentSecondary }, token),
-            "resync" => await loop.AskAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }, token),
-            "verify" => await loop.AskAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
+            "resync" => await loop.RequestAsync(RequestVerb.Resync, (intent, _) => intent with { Resync = request.To ?? "" }, token),
+            "verify" => await loop.RequestAsync(RequestVerb.Verify, (intent, _) => intent with { Verify = request.Id ?? "" }, token),
             _ => null,
         };
         return outcome is null

@@ -67,7 +67,7 @@ public sealed class VolumeLoop
 
     /// <summary>Sets the intent of one request and waits for its outcome.</summary>
     /// <remarks>A forced failover replaces a pending request. Any failover replaces one whose promotion has not ended.</remarks>
-    public async Task<SettledRequest> AskAsync(
+    public async Task<SettledRequest> RequestAsync(
         RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change, CancellationToken token)
     {
         TaskCompletionSource<SettledRequest> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);

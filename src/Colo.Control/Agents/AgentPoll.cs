@@ -7,7 +7,7 @@ namespace Colo.Control;
 internal readonly record struct AgentPoll(StatusReply? Reply, string Fault)
 {
     /// <param name="uid">Empty: all volumes.</param>
-    public static async Task<AgentPoll> AskAsync(Contracts.Agent.AgentClient client, string uid, TimeSpan bound, CancellationToken token)
+    public static async Task<AgentPoll> RunAsync(Contracts.Agent.AgentClient client, string uid, TimeSpan bound, CancellationToken token)
     {
         try
         {

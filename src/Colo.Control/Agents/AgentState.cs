@@ -134,18 +134,18 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     }
 
     /// <param name="uid">The polled volume. Empty: all volumes, so those missing from the reply are removed.</param>
-    /// <param name="askedAt">
+    /// <param name="polledAt">
     /// <see cref="MessageCount"/> at the start of the poll. A slow reply must not overwrite newer reports from the stream.
     /// </param>
     /// <param name="isInOrder">
     /// Fronts are taken only from reports that arrive in order. An older list would make the operator revoke a consumer that it has just
     /// granted.
     /// </param>
-    public void Apply(string uid, StatusReply reply, long askedAt, bool isInOrder)
+    public void Apply(string uid, StatusReply reply, long polledAt, bool isInOrder)
     {
         lock (guard)
         {
-            bool IsCurrent(string of) => announcedAt.GetValueOrDefault(of) <= askedAt;
+            bool IsCurrent(string of) => announcedAt.GetValueOrDefault(of) <= polledAt;
             HashSet<string> said = [.. reply.Volumes.Select(v => v.Uid)];
             Apply(
                 reply.Node,

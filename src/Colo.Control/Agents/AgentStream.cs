@@ -36,10 +36,10 @@ internal sealed class AgentStream : IAsyncDisposable
 
     /// <param name="isInOrder">No stream is open, so the reply cannot overtake a message or be overtaken.</param>
     /// <returns>The error, or null on success.</returns>
-    public async Task<string?> AskAsync(string uid, bool isInOrder, CancellationToken token)
+    public async Task<string?> PollAsync(string uid, bool isInOrder, CancellationToken token)
     {
-        long askedAt = state.MessageCount;
-        AgentPoll poll = await AgentPoll.AskAsync(Connection.Client, uid, options.ReplyTimeout, token);
+        long polledAt = state.MessageCount;
+        AgentPoll poll = await AgentPoll.RunAsync(Connection.Client, uid, options.ReplyTimeout, token);
         if (uid.Length == 0)
         {
             // An agent can cause this poll by ending its stream. No worker waits for it.
@@ -53,7 +53,7 @@ internal sealed class AgentStream : IAsyncDisposable
 
         try
         {
-            state.Apply(uid, reply, askedAt, isInOrder);
+            state.Apply(uid, reply, polledAt, isInOrder);
             return null;
         }
         catch (InvalidDataException e)
@@ -72,7 +72,7 @@ internal sealed class AgentStream : IAsyncDisposable
 
         try
         {
-            return await AskAsync(uid, isInOrder: false, token);
+            return await PollAsync(uid, isInOrder: false, token);
         }
         finally
         {
@@ -119,13 +119,15 @@ internal sealed class AgentStream : IAsyncDisposable
     {
         try
         {
-            if (await AskAsync("", isInOrder: true, token) is { } fault)
+            if (await PollAsync("", isInOrder: true, token) is { } fault)
             {
                 return fault;
             }
 
             changed(new AgentChange(node, null));
-            return state.ApiLevel >= AgentApiLevel.Current ? await StreamOrPollAsync(token) : await PollAsync(int.MaxValue, token);
+            return state.ApiLevel >= AgentApiLevel.Current
+                ? await StreamOrPollAsync(token)
+                : await PollRepeatedlyAsync(int.MaxValue, token);
         }
         catch (Exception e)
         {
@@ -143,7 +145,7 @@ internal sealed class AgentStream : IAsyncDisposable
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
         {
             // The agent has no free stream. Poll it for a while, then retry.
-            return await PollAsync(PollsWithoutStream, token);
+            return await PollRepeatedlyAsync(PollsWithoutStream, token);
         }
     }
 
@@ -170,7 +172,7 @@ internal sealed class AgentStream : IAsyncDisposable
             TimeSpan pause = state.Rate.Count(bytes: 0, statuses: 1);
             Arrive(call.ResponseStream.Current);
             await Task.Delay(pause, time, token);
-            if (!isOpen && await AskAsync("", isInOrder: false, end.Token) is { } fault)
+            if (!isOpen && await PollAsync("", isInOrder: false, end.Token) is { } fault)
             {
                 return $"its stream is open, but: {fault}";
             }
@@ -181,13 +183,13 @@ internal sealed class AgentStream : IAsyncDisposable
     }
 
     /// <summary>Poll replies count as heartbeats.</summary>
-    private async Task<string> PollAsync(int times, CancellationToken token)
+    private async Task<string> PollRepeatedlyAsync(int times, CancellationToken token)
     {
         log.AgentIsPolled(node, Connection.Address);
-        for (int asked = 0; asked < times; asked++)
+        for (int polls = 0; polls < times; polls++)
         {
             await Task.Delay(options.PollInterval, time, token);
-            if (await AskAsync("", isInOrder: true, token) is { } fault)
+            if (await PollAsync("", isInOrder: true, token) is { } fault)
             {
                 return fault;
             }

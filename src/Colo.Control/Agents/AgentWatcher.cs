@@ -73,8 +73,8 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         Task.FromResult<IReadOnlyList<ObservedAgent>>([.. nodes.Select(node => StateOf(node).Look(uid))]);
 
-    public async Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        await Task.WhenAll(nodes.Select(node => AskAsync(uid, node, token)));
+    public async Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        await Task.WhenAll(nodes.Select(node => PollAsync(uid, node, token)));
 
     public Contracts.Agent.AgentClient Client(string node) => streams.TryGetValue(node, out AgentStream? stream)
         ? stream.Connection.Client
@@ -96,7 +96,7 @@ public sealed class AgentWatcher : IAgents, IAsyncDisposable
         await Task.WhenAll(ended);
     }
 
-    private async Task<ObservedAgent> AskAsync(string uid, string node, CancellationToken token)
+    private async Task<ObservedAgent> PollAsync(string uid, string node, CancellationToken token)
     {
         ObservedAgent known = StateOf(node).Look(uid);
         if (!known.Answers || !streams.TryGetValue(node, out AgentStream? stream) || await stream.PollThrottledAsync(uid, token) is null)

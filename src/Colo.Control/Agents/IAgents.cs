@@ -16,7 +16,7 @@ public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffs
 
     public bool WasStopping { get; init; }
 
-    /// <summary>Null if the agent is unreachable, or neither uses this volume nor asks for it.</summary>
+    /// <summary>Null if the agent is unreachable, or neither uses nor requests this volume.</summary>
     public FrontStatus? Front { get; init; }
 }
 
@@ -39,7 +39,7 @@ public interface IAgents
     Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);
 
     /// <summary>Polls the reachable agents now, so that no action is based on an old report.</summary>
-    Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);
+    Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token);
 
     /// <summary>The client for mutating calls.</summary>
     /// <exception cref="Grpc.Core.RpcException">The agent's address is unknown (Unavailable).</exception>

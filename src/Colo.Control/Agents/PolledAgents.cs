@@ -31,7 +31,7 @@ public sealed class PolledAgents : IAgents
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         await Task.WhenAll(nodes.Select(node => LookAsync(uid, node, token)));
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+    public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         LookAsync(uid, nodes, token);
 
     public Contracts.Agent.AgentClient Client(string node) => agents.TryGetValue(node, out AgentConnection? agent)
@@ -41,7 +41,7 @@ public sealed class PolledAgents : IAgents
     private async Task<ObservedAgent> LookAsync(string uid, string node, CancellationToken token)
     {
         StatusReply? reply = agents.TryGetValue(node, out AgentConnection? agent)
-            ? (await AgentPoll.AskAsync(agent.Client, uid, ReplyTimeout, token)).Reply
+            ? (await AgentPoll.RunAsync(agent.Client, uid, ReplyTimeout, token)).Reply
             : null;
         if (reply is not null)
         {

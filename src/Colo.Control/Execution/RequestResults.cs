@@ -17,8 +17,8 @@ internal static class RequestResults
         (_, VolumeAction.Verify { IsRequested: true }) when plan.IsInSync => new(RequestVerb.Verify, outcome.Done, outcome.Message),
 
         // Report the failure to the user, so that the request is not retried forever.
-        (VolumeState.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } asked
-            && (asked.Step == SwitchoverStep.HoldWrites || action is VolumeAction.CheckCandidate) =>
+        (VolumeState.SwitchingOver, _) when !outcome.Done && plan.Switchover is { } switchover
+            && (switchover.Step == SwitchoverStep.HoldWrites || action is VolumeAction.CheckCandidate) =>
             new(RequestVerb.Switchover, false, outcome.Message),
         (VolumeState.TakingOver, VolumeAction.CheckCandidate) when !outcome.Done && plan.Failover is not null =>
             new(RequestVerb.Failover, false, outcome.Message),

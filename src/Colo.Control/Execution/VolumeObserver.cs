@@ -43,12 +43,12 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     public void CheckpointTried() => checkpoint.At = time.GetTimestamp();
 
     /// <param name="pool">The pool of the replicas, unless an agent reports another one.</param>
-    /// <param name="more">Nodes that were asked for a replica, or that the status names.</param>
+    /// <param name="more">Nodes on which a replica was prepared, or that the status names.</param>
     /// <param name="poll">Call the agents instead of using their cached reports.</param>
     /// <remarks>
     /// A node that only claims to hold the volume is ignored. Otherwise a compromised agent could report a newer copy of any volume and
     /// become its primary. The exception is a lost or restored record: the newest copy may be on a node that only the lost record named.
-    /// <see cref="ReportTrust"/> then asks the user.
+    /// <see cref="ReportTrust"/> then requires the user's consent.
     /// </remarks>
     public async Task<VolumeObservation> ObserveAsync(string pool, IEnumerable<string> more, bool poll, CancellationToken token)
     {
@@ -142,7 +142,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             s => s.Volume is { RecordId.Length: > 0 } volume && current.RecordId.Length > 0 && volume.RecordId != current.RecordId);
 
     private Task<IReadOnlyList<ObservedAgent>> LookAsync(IReadOnlyCollection<string> nodes, bool poll, CancellationToken token) =>
-        poll ? agents.AskAsync(uid, nodes, token) : agents.LookAsync(uid, nodes, token);
+        poll ? agents.PollAsync(uid, nodes, token) : agents.LookAsync(uid, nodes, token);
 
     private ObservedReplica ToReplica(ObservedAgent agent, string pool)
     {

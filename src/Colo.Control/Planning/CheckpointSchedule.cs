@@ -10,10 +10,10 @@ public static class CheckpointSchedule
     /// <summary>Minimum time before a failed checkpoint is retried.</summary>
     public static readonly TimeSpan ShortestGap = TimeSpan.FromMilliseconds(500);
 
-    public static string? Due(ReplicatedVolumeSpec spec, bool asked, ObservedReplica primary, ObservedReplica secondary)
+    public static string? Due(ReplicatedVolumeSpec spec, bool isRequested, ObservedReplica primary, ObservedReplica secondary)
     {
         TimeSpan? interval = spec.EffectiveCheckpointInterval;
-        if (asked && interval is not null)
+        if (isRequested && interval is not null)
         {
             return "requested";
         }

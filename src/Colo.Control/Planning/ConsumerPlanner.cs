@@ -46,7 +46,7 @@ public static class ConsumerPlanner
     /// </summary>
     private static readonly TimeSpan FailedCheckTimeout = TimeSpan.FromMinutes(1);
 
-    /// <summary>Keeps the status small, however many nodes ask.</summary>
+    /// <summary>Keeps the status small, however many nodes wait.</summary>
     private const int MaxWaiting = 8;
 
     /// <summary>Grants at most one node, because its token is the revision of the change.</summary>

@@ -4,7 +4,7 @@ namespace Colo.Control;
 
 public enum NodeDeletionState
 {
-    Asked,
+    Reachable,
 
     Waiting,
 
@@ -48,7 +48,7 @@ internal static class Deletion
     }
 
     private static NodeDeletionState StateOf(ObservedReplica node, TimeSpan? grace) =>
-        node.Answers ? NodeDeletionState.Asked
+        node.Answers ? NodeDeletionState.Reachable
         : grace is { } bound && node.SilentFor >= bound ? NodeDeletionState.GivenUp
         : NodeDeletionState.Waiting;
 

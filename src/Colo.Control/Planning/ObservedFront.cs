@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>A node that uses a volume or asks to use it. Its agent's report is not trusted.</summary>
+/// <summary>A node that uses or requests a volume. Its agent's report is not trusted.</summary>
 /// <param name="SilentFor">As in <see cref="ObservedReplica"/>. Zero: reachable.</param>
 /// <param name="Access">Null: the agent is unreachable, or reports no front of this volume.</param>
 /// <param name="Token">0: the front has no grant yet.</param>

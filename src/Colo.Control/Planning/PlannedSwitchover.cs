@@ -11,9 +11,9 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
 
     public static PlannedSwitchover? Find(VolumeInput input, VolumeRecord record)
     {
-        if (input.Intent.SwitchOverTo is { } asked)
+        if (input.Intent.SwitchOverTo is { } target)
         {
-            return new(asked, true, "requested");
+            return new(target, true, "requested");
         }
 
         if (record.Secondary.Length == 0 || !MayServe(input, record.Secondary))

@@ -31,7 +31,7 @@ internal static class RecordRecovery
         ObservedReplica[] replicas = Replicas(input);
         if (input.Record is not { } record)
         {
-            // A node gets its finalizer after the first record was written and before it is asked for a replica.
+            // A node gets its finalizer after the first record was written and before a replica is prepared on it.
             return replicas.Length > 0 || input.Holders.Count > 0 || input.NewestRecord is not null
                 ? "the record of the volume is gone"
                 : null;
@@ -62,7 +62,7 @@ internal static class RecordRecovery
         {
             if (!ReportTrust.MayBeNamed(input, chosen.Node))
             {
-                return AskUser(input, chosen, null);
+                return RequireConsent(input, chosen, null);
             }
 
             // The user accepts losing the data on unreachable nodes. The term exceeds all known terms, so that no agent rejects it.
@@ -106,7 +106,7 @@ internal static class RecordRecovery
 
         if (!ReportTrust.MayBePrimary(input, primary.Node) || (secondary is not null && !ReportTrust.MayBeNamed(input, secondary.Node)))
         {
-            return AskUser(input, primary, secondary);
+            return RequireConsent(input, primary, secondary);
         }
 
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
@@ -140,7 +140,7 @@ internal static class RecordRecovery
         return usable.Contains(primary) ? primary : Newest(usable) ?? primary;
     }
 
-    private static VolumePlan AskUser(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary)
+    private static VolumePlan RequireConsent(VolumeInput input, ObservedReplica primary, ObservedReplica? secondary)
     {
         string consent = ReportTrust.ConsentFor(input, secondary is null ? [primary.Node] : [primary.Node, secondary.Node]);
         string claim = $"{primary.Node} reports the newest copy{(secondary is null ? "" : $", with {secondary.Node} as its secondary")}";

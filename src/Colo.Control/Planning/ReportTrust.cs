@@ -4,7 +4,7 @@ namespace Colo.Control;
 
 /// <summary>
 /// Decides which reports may overrule the record. A copy that is newer than the record means that an old record was restored, or that the
-/// agent lies. If the control plane cannot tell which, it keeps every copy and asks the user.
+/// agent lies. If the control plane cannot decide which, it keeps every copy and waits for the user.
 /// </summary>
 public static class ReportTrust
 {

@@ -108,7 +108,7 @@ public static class VolumePlanner
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
             // Only the calls to its agent fail. The recovery point must not age meanwhile.
             VolumeState.SecondaryLost when primary.Connected && record.SecondaryState == SecondaryState.InSync
-                && CheckpointSchedule.Due(input.Spec, asked: false, primary, secondary!) is { } due =>
+                && CheckpointSchedule.Due(input.Spec, isRequested: false, primary, secondary!) is { } due =>
                 Act(state, SecondaryLostReason(record, primary, secondary), new VolumeAction.Checkpoint(primary.Node, record.Term, due)),
             VolumeState.SecondaryLost =>
                 Wait(state, SecondaryLostReason(record, primary, secondary) + diagnosis.ReplacementRefusal, IdleRecheck),

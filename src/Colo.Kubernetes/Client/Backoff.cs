@@ -10,7 +10,7 @@ internal sealed class Backoff(TimeSpan min, TimeSpan max)
         double whole = Math.Min(max.TotalMilliseconds, min.TotalMilliseconds * Math.Pow(2, Math.Min(failures, 30)));
         failures++;
         TimeSpan delay = TimeSpan.FromMilliseconds(whole * (0.5 + (Random.Shared.NextDouble() / 2)));
-        return atLeast is { } asked && asked > delay ? TimeSpan.FromTicks(Math.Min(asked.Ticks, max.Ticks)) : delay;
+        return atLeast is { } minimum && minimum > delay ? TimeSpan.FromTicks(Math.Min(minimum.Ticks, max.Ticks)) : delay;
     }
 
     public void Reset() => failures = 0;

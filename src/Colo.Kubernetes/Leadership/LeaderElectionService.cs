@@ -162,11 +162,11 @@ public sealed class LeaderElectionService
 
     private async Task GraceAsync(CancellationToken token, CancellationToken ended)
     {
-        TaskCompletionSource asked = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration registration = token.Register(asked.SetResult);
+        TaskCompletionSource stopRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using CancellationTokenRegistration registration = token.Register(stopRequested.SetResult);
         try
         {
-            await asked.Task.WaitAsync(ended);
+            await stopRequested.Task.WaitAsync(ended);
             await Task.Delay(options.ShutdownGrace, time, ended);
         }
         catch (OperationCanceledException) when (ended.IsCancellationRequested)

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace Colo.Linux.Devices;
 
-/// <summary>Asks "colo-keeper tools" to run a program. A Seqpacket connection carries one request and one reply.</summary>
+/// <summary>A request to "colo-keeper tools" to run a program. A Seqpacket connection carries one request and one reply.</summary>
 /// <remarks>An agent may be much newer than its keeper, so the format of both messages must not change.</remarks>
 /// <param name="Key">Only one program runs per key. An empty key has no such limit.</param>
 /// <param name="Command">The program and its arguments.</param>

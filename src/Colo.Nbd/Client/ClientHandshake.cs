@@ -44,7 +44,7 @@ internal sealed class ClientHandshake
     public NbdExportInfo Go()
     {
         NegotiateFeatures();
-        return AskByGo() ?? AskByExportName();
+        return OpenByGo() ?? OpenByExportName();
     }
 
     private void Greet()
@@ -77,7 +77,7 @@ internal sealed class ClientHandshake
                 ? NbdTlsClientOptions.FromDirectory(directory)
                 : throw new NbdClientException(
                     NbdClientErrorKind.Tls, $"{options.Endpoint}: TLS needs {nameof(NbdClientOptions.Tls)} or tls-certificates=DIRECTORY"));
-        NbdOptionReply reply = fixedNewstyle ? exchange.Ask(NbdOption.StartTls, [], onReply: null) : NbdOptionReply.ErrorUnsupported;
+        NbdOptionReply reply = fixedNewstyle ? exchange.Send(NbdOption.StartTls, [], onReply: null) : NbdOptionReply.ErrorUnsupported;
         if (reply != NbdOptionReply.Ack)
         {
             throw new NbdClientException(NbdClientErrorKind.Tls, $"{options.Endpoint}: the server refuses TLS ({reply})");
@@ -112,7 +112,7 @@ internal sealed class ClientHandshake
 
     private bool Accepts(NbdOption option)
     {
-        NbdOptionReply reply = exchange.Ask(option, [], onReply: null);
+        NbdOptionReply reply = exchange.Send(option, [], onReply: null);
         return reply == NbdOptionReply.Ack
             || (reply == NbdOptionReply.ErrorTlsRequired ? throw Refused(option, reply) : false);
     }
@@ -134,7 +134,7 @@ internal sealed class ClientHandshake
 
         uint? allocation = null;
         uint? checkpoint = null;
-        NbdOptionReply end = exchange.Ask(NbdOption.SetMetaContext, data.Bytes, (reply, item) =>
+        NbdOptionReply end = exchange.Send(NbdOption.SetMetaContext, data.Bytes, (reply, item) =>
         {
             if (reply != NbdOptionReply.MetaContext || item.Length < 4)
             {
@@ -164,7 +164,7 @@ internal sealed class ClientHandshake
     }
 
     /// <summary>Returns null if the server does not support NBD_OPT_GO.</summary>
-    private NbdExportInfo? AskByGo()
+    private NbdExportInfo? OpenByGo()
     {
         if (!fixedNewstyle)
         {
@@ -178,7 +178,7 @@ internal sealed class ClientHandshake
         data.UInt16((ushort)NbdInfo.Description);
         data.UInt16((ushort)NbdInfo.BlockSize);
         bool hasExport = false;
-        NbdOptionReply end = exchange.Ask(NbdOption.Go, data.Bytes, (reply, item) =>
+        NbdOptionReply end = exchange.Send(NbdOption.Go, data.Bytes, (reply, item) =>
         {
             if (reply != NbdOptionReply.Info || item.Length < 2)
             {
@@ -255,7 +255,7 @@ internal sealed class ClientHandshake
     }
 
     /// <summary>NBD_OPT_EXPORT_NAME has no error reply. The server disconnects if the name is unknown.</summary>
-    private NbdExportInfo AskByExportName()
+    private NbdExportInfo OpenByExportName()
     {
         exchange.Send(NbdOption.ExportName, Encoding.UTF8.GetBytes(exportName));
         Span<byte> export = stackalloc byte[10];
@@ -266,7 +266,7 @@ internal sealed class ClientHandshake
         catch (EndOfStreamException e)
         {
             throw new NbdClientException(
-                NbdClientErrorKind.Refused, $"{options.Endpoint}: the server disconnected when asked for export '{exportName}'", e);
+                NbdClientErrorKind.Refused, $"{options.Endpoint}: the server disconnected after the request for export '{exportName}'", e);
         }
 
         ParseExport(export);

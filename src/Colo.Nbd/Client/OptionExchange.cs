@@ -13,7 +13,7 @@ internal sealed class OptionExchange(ClientTransport transport, NbdEndpoint endp
 
     public string RefusalText { get; private set; } = "";
 
-    public NbdOptionReply Ask(NbdOption option, ReadOnlySpan<byte> data, OptionReplyHandler? onReply)
+    public NbdOptionReply Send(NbdOption option, ReadOnlySpan<byte> data, OptionReplyHandler? onReply)
     {
         Send(option, data);
         byte[] buffer = new byte[512];

@@ -8,7 +8,7 @@ namespace Colo.Nbd.Handshake;
 
 internal static class InfoReplies
 {
-    /// <summary>A client that did not ask for block sizes may assume that 512 works (proto.md, "Block size constraints").</summary>
+    /// <summary>A client that did not request block sizes may assume that 512 works (proto.md, "Block size constraints").</summary>
     private const int AssumedMinimumBlockBytes = 512;
 
     public static NbdTransmissionFlags TransmissionFlags(NbdExport export, ReplyFormat format)
@@ -37,7 +37,7 @@ internal static class InfoReplies
         {
             throw new OptionRefusedException(
                 NbdOptionReply.ErrorBlockSizeRequired,
-                $"requests must be multiples of {export.Device.Capabilities.MinimumBlockBytes}: ask for NBD_INFO_BLOCK_SIZE");
+                $"requests must be multiples of {export.Device.Capabilities.MinimumBlockBytes}. Request NBD_INFO_BLOCK_SIZE");
         }
     }
 

@@ -46,7 +46,7 @@ public static class EventReason
     /// <summary>An unreachable node lost the volume to another node, or to a deletion.</summary>
     public const string ConsumerRevoked = "ConsumerRevoked";
 
-    /// <summary>A node asks for the volume, but it is in use or no pod on that node has its claim.</summary>
+    /// <summary>A node requests the volume, but it is in use or no pod on that node has its claim.</summary>
     public const string ConsumerWaits = "ConsumerWaits";
 
     /// <summary>The volume is to be deleted, but is still in use.</summary>

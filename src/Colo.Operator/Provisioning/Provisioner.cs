@@ -80,7 +80,7 @@ internal sealed class Provisioner(
         catch (ApiException e) when (e.Kind is ApiErrorKind.Forbidden or ApiErrorKind.Invalid or ApiErrorKind.Rejected)
         {
             Report(claim, EventType.Warning, "ProvisioningFailed",
-                $"The API server rejected the volume. Tell your administrator: {e.Message}");
+                $"The API server rejected the volume. Report this to your administrator: {e.Message}");
             throw;
         }
     }

@@ -112,9 +112,9 @@ internal sealed class AgentCertificateSigner(
 
     private async Task AnswerAsync(Resource<V1CertificateSigningRequest> found, CancellationToken token)
     {
-        (AgentRequest? asked, string refusal) = AgentRequest.Read(found.Value.Spec, Account);
-        V1Pod? pod = asked is null ? null : (await pods.FindAsync(new(options.Namespace, asked.Pod), token))?.Value;
-        if (asked is null || asked.RefusalFor(pod, options.AgentServiceAccount) is { } why && (refusal = why).Length > 0)
+        (AgentRequest? request, string refusal) = AgentRequest.Read(found.Value.Spec, Account);
+        V1Pod? pod = request is null ? null : (await pods.FindAsync(new(options.Namespace, request.Pod), token))?.Value;
+        if (request is null || request.RefusalFor(pod, options.AgentServiceAccount) is { } why && (refusal = why).Length > 0)
         {
             log.CertificateDenied(found.Key.Name, found.Value.Spec.Username, refusal);
             bool isApproved = Has(found.Value, Approved);
@@ -125,10 +125,11 @@ internal sealed class AgentCertificateSigner(
         string node = pod!.Spec.NodeName;
         if (!Has(found.Value, Approved))
         {
-            found = await DecideAsync(found, Approved, "AgentOfItsNode", $"the pod {asked.Pod} is the agent of {node}", "approval", token);
+            found = await DecideAsync(
+                found, Approved, "AgentOfItsNode", $"the pod {request.Pod} is the agent of {node}", "approval", token);
         }
 
-        await SignAsync(found, asked, node, token);
+        await SignAsync(found, request, node, token);
     }
 
     private static bool IsOpen(V1CertificateSigningRequest request) =>
@@ -151,14 +152,14 @@ internal sealed class AgentCertificateSigner(
         return requests.ReplaceAsync(found.Key, document, subresource, token);
     }
 
-    private async Task SignAsync(Resource<V1CertificateSigningRequest> found, AgentRequest asked, string node, CancellationToken token)
+    private async Task SignAsync(Resource<V1CertificateSigningRequest> found, AgentRequest request, string node, CancellationToken token)
     {
         JsonObject document = Document(found);
         document["status"]!["conditions"] =
             new JsonArray([.. found.Value.Status!.Conditions.Select(c => Condition(c.Type, c.Reason, c.Message))]);
         try
         {
-            document["status"]!["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(authority.Sign(asked.Key, node)));
+            document["status"]!["certificate"] = Convert.ToBase64String(Encoding.ASCII.GetBytes(authority.Sign(request.Key, node)));
         }
         catch (Exception e) when (e is CryptographicException or IOException or UnauthorizedAccessException)
         {

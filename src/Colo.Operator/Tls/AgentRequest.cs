@@ -17,9 +17,9 @@ internal sealed class AgentRequest
     private const int MinRsaBits = 2048;
 
     private AgentRequest(string pod, string podUid, PublicKey key, string[] names) =>
-        (Pod, podUidAsked, Key, this.names) = (pod, podUid, key, names);
+        (Pod, requestedPodUid, Key, this.names) = (pod, podUid, key, names);
 
-    private readonly string podUidAsked;
+    private readonly string requestedPodUid;
     private readonly string[] names;
 
     public string Pod { get; }
@@ -48,15 +48,15 @@ internal sealed class AgentRequest
         try
         {
             // Loading verifies the signature, which proves that the requester has the key.
-            CertificateRequest asked = CertificateRequest.LoadSigningRequestPem(
+            CertificateRequest request = CertificateRequest.LoadSigningRequestPem(
                 Encoding.ASCII.GetString(spec.Request), HashAlgorithmName.SHA256,
                 CertificateRequestLoadOptions.UnsafeLoadCertificateExtensions);
             string[] names =
             [
-                .. asked.CertificateExtensions.Where(e => e.Oid?.Value == "2.5.29.17")
+                .. request.CertificateExtensions.Where(e => e.Oid?.Value == "2.5.29.17")
                     .SelectMany(e => new X509SubjectAlternativeNameExtension(e.RawData).EnumerateDnsNames()),
             ];
-            return RefusalOf(asked.PublicKey) is { } refusal ? (null, refusal) : (new(pod, uid, asked.PublicKey, names), "");
+            return RefusalOf(request.PublicKey) is { } refusal ? (null, refusal) : (new(pod, uid, request.PublicKey, names), "");
         }
         catch (Exception e) when (e is CryptographicException or ArgumentException)
         {
@@ -66,7 +66,7 @@ internal sealed class AgentRequest
 
     public string? RefusalFor(V1Pod? pod, string account)
     {
-        if (pod is null || pod.Metadata.Uid != podUidAsked)
+        if (pod is null || pod.Metadata.Uid != requestedPodUid)
         {
             return $"the requesting pod {Pod} is gone";
         }

@@ -150,7 +150,7 @@ public sealed partial class PrimaryReplica
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }
 
-    private bool IsDiskHung => quorum.OldestLocalCall() is { } asked && time.GetElapsedTime(asked) >= DiskTimeout;
+    private bool IsDiskHung => quorum.OldestLocalCall() is { } started && time.GetElapsedTime(started) >= DiskTimeout;
 
     /// <summary>
     /// False while the disk has not answered a call from before the loss of the secondary, or a later one for longer than

@@ -92,8 +92,8 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
         long? oldest = LocalCalls.Oldest();
         foreach (QuorumRequest request in Volatile.Read(ref all))
         {
-            long askedAt = request.LocalStartedAt;
-            oldest = askedAt == 0 ? oldest : Math.Min(oldest ?? askedAt, askedAt);
+            long startedAt = request.LocalStartedAt;
+            oldest = startedAt == 0 ? oldest : Math.Min(oldest ?? startedAt, startedAt);
         }
 
         return oldest;

@@ -15,7 +15,7 @@ public sealed class ChecksumDevice(IBlockDevice disk) : IBlockDevice
 
     public const int ChecksumBytes = SHA256.HashSizeInBytes;
 
-    /// <summary>One request reads at most 1 MiB of the disk, whatever the peer asks for.</summary>
+    /// <summary>One request reads at most 1 MiB of the disk, even if the peer requests more.</summary>
     public const int MaxReadBytes = 16 * ChecksumBytes;
 
     private static readonly byte[] ChecksumOfZeroes = SHA256.HashData(new byte[BlockBytes]);

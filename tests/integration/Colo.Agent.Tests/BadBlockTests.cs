@@ -12,7 +12,7 @@ public sealed class BadBlockTests
     [InlineData("lineage.state", false)]
     [InlineData("lineage.map", false)]
     [InlineData("lineage.map", true)]
-    public async Task A_primary_with_a_bad_lineage_file_serves_alone_and_resyncs_every_write(string file, bool breaksWhileDegraded)
+    public async Task A_primary_with_a_bad_lineage_file_serves_degraded_and_resyncs_every_write(string file, bool breaksWhileDegraded)
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         string uid = await pair.CreateAsync("bad");

@@ -71,7 +71,7 @@ public sealed class SetAsideTests
     }
 
     [Fact]
-    public async Task A_former_primary_that_served_alone_is_kept_aside_if_another_node_takes_its_place()
+    public async Task A_former_primary_that_served_degraded_is_kept_aside_if_another_node_takes_its_place()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("replaced");

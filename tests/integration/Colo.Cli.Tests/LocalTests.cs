@@ -241,7 +241,7 @@ public sealed class LocalTests
     }
 
     [Fact]
-    public async Task With_a_manual_policy_nothing_is_promoted_until_a_user_asks()
+    public async Task With_a_manual_policy_nothing_is_promoted_until_a_user_requests_it()
     {
         await using LocalInstallation local = new();
         await local.UpAsync("  failover: {policy: Manual, heartbeatTimeout: 500ms}");

@@ -54,7 +54,7 @@ public sealed class VolumeLoopTests : IDisposable
     public async Task A_forced_failover_replaces_a_pending_request_and_is_refused_if_it_names_a_future_term()
     {
         await StartAsync(SecondaryState.InSync);
-        Task<SettledRequest> resync = loop.AskAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
+        Task<SettledRequest> resync = loop.RequestAsync(RequestVerb.Resync, (i, _) => i with { Resync = "b" }, CancellationToken.None);
 
         Task<SettledRequest> forced = FailOverAsync(new(2, null, "v", AcceptDataLoss: true));
         await ReconcileAsync();
@@ -113,7 +113,7 @@ public sealed class VolumeLoopTests : IDisposable
     private Task<VolumeOutcome> ReconcileAsync() => loop.ReconcileAsync(CancellationToken.None);
 
     private Task<SettledRequest> FailOverAsync(FailoverRequest request) =>
-        loop.AskAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
+        loop.RequestAsync(RequestVerb.Failover, (intent, _) => intent with { Failover = request }, CancellationToken.None);
 
     private void Save(VolumeIntent intent) => saved = isFull ? throw new IOException("No space left on device") : intent;
 

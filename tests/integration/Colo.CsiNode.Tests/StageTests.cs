@@ -123,7 +123,7 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
-    public async Task ReadWriteMany_asks_for_shared_access_and_needs_a_block_device()
+    public async Task ReadWriteMany_requests_shared_access_and_needs_a_block_device()
     {
         (Claim claim, MemoryVolume volume) = host.Create("ext4");
         claim = claim with { Mode = Mode.MultiNodeMultiWriter };

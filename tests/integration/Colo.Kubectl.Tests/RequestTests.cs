@@ -101,7 +101,7 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task A_forced_failover_carries_the_UID_and_another_UID_asks_for_nothing()
+    public async Task A_forced_failover_carries_the_UID_and_another_UID_requests_nothing()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         string uid = await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
@@ -141,7 +141,7 @@ public sealed class RequestTests(ColoCluster cluster)
     }
 
     [Fact]
-    public async Task Without_waiting_it_only_asks()
+    public async Task Without_waiting_it_only_writes_the_request()
     {
         Coloctl coloctl = await cluster.AsAdminAsync();
         await cluster.CreateVolumeAsync(coloctl.Namespace, "db");

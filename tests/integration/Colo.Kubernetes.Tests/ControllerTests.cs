@@ -62,7 +62,7 @@ public sealed class ControllerTests
     }
 
     [Fact]
-    public async Task A_reconcile_that_asks_for_it_is_called_again()
+    public async Task A_reconcile_that_requests_it_is_called_again()
     {
         int calls = 0;
         using WorkQueue queue = new("again", Fast, TimeProvider.System);

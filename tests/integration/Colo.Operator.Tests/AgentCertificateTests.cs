@@ -49,7 +49,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     }
 
     [Fact]
-    public async Task An_agent_that_asks_for_another_nodes_certificate_is_denied_with_a_reason()
+    public async Task An_agent_that_requests_another_nodes_certificate_is_denied_with_a_reason()
     {
         StartSigningOperator();
         AgentUnderTest agent = await AddAgentAsync("b", podOnNode: "a");

@@ -16,7 +16,7 @@ public sealed class AgentRequestTests : IDisposable
     private readonly ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
     [Fact]
-    public void The_agent_of_its_node_is_given_what_it_asks_for() => RefusalOf(Asked("n1.colo-agent"), PodOn("n1")).ShouldBeNull();
+    public void The_agent_of_its_node_is_given_what_it_requests() => RefusalOf(Asked("n1.colo-agent"), PodOn("n1")).ShouldBeNull();
 
     [Theory]
     [InlineData("n2.colo-agent")]

@@ -39,7 +39,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task A_lost_node_without_a_pod_is_revoked_although_no_other_node_asks()
+    public async Task A_lost_node_without_a_pod_is_revoked_although_no_other_node_waits()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
         await Cluster.CreateAsync(

@@ -28,7 +28,7 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
-    public async Task Volumes_that_are_created_together_are_not_placed_into_the_same_room()
+    public async Task Volumes_that_are_created_together_are_not_placed_into_the_same_free_space()
     {
         StartOperator();
         string pools = Path.GetFullPath(Path.Combine(Cluster.Agents.Values.First().PoolDirectory, "../.."));

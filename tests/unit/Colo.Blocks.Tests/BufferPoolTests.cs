@@ -13,7 +13,7 @@ public sealed class BufferPoolTests
     [InlineData(1 << 20)]
     [InlineData((32 << 20) + 5)]
     [InlineData(BufferPool.MaxBufferBytes)]
-    public void A_buffer_has_exactly_the_length_asked_for_and_is_aligned_and_pinned(int length)
+    public void A_buffer_has_exactly_the_requested_length_and_is_aligned_and_pinned(int length)
     {
         BufferPool pool = new(256 << 20);
         using PooledBuffer buffer = pool.Rent(length);

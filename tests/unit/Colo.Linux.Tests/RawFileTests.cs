@@ -93,7 +93,7 @@ public sealed class RawFileTests
     }
 
     [Theory, MemberData(nameof(Kinds))]
-    public async Task Holes_and_data_are_told_apart_and_cover_the_range_without_gaps(string kind)
+    public async Task Holes_and_data_are_distinguished_and_cover_the_range_without_gaps(string kind)
     {
         using TempDirectory directory = new(kind == "tmpfs");
         await using RawFile file = Create(directory, kind);

@@ -75,7 +75,7 @@ public class RequestTests
     }
 
     [Fact]
-    public async Task Extents_tell_data_zero_and_hole_apart_by_the_grain()
+    public async Task Extents_distinguish_data_zero_and_hole_by_the_grain()
     {
         await using Qcow2Image image = Create(new());
         await image.WriteAsync(4096, new byte[4096]);

@@ -134,7 +134,7 @@ public sealed class ServedAloneTests
     }
 
     [Fact]
-    public async Task A_promoted_copy_that_never_served_does_not_count_as_one_that_served_alone()
+    public async Task A_promoted_copy_that_never_served_does_not_count_as_one_that_served_degraded()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.KillAsync(pair.A);

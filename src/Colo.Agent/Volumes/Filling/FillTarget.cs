@@ -33,7 +33,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     public bool HasChecksum => request.Checksum.Length > 0;
 
-    /// <summary>False if the record no longer asks this primary for this fill.</summary>
+    /// <summary>False if the record no longer assigns this fill to this primary.</summary>
     public async Task<bool> IsWantedAsync(CancellationToken token)
     {
         VolumeRecord record = await ReadRecordAsync(token);

@@ -35,7 +35,7 @@ public sealed class SourceAddresses(AgentOptions options, BoundAddresses bound)
         return allowed.Length > 0
             ? allowed
             : throw new FillException(
-                "The address of the source's server is not allowed. Use another server, or ask your administrator to allow it "
+                "The address of the source's server is not allowed. Use another server, or have your administrator allow it "
                 + "(chart value agent.source.allow).");
     }
 }

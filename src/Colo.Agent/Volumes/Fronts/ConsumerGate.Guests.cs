@@ -31,7 +31,7 @@ internal sealed partial class ConsumerGate
 
         public GuestTicket Ticket => cache.Ticket.GetValueOrDefault();
 
-        /// <summary>The link only tells the guest's node that the connection must fail.</summary>
+        /// <summary>The link only notifies the guest's node that the connection must fail.</summary>
         public bool IsSuperseded => cache.IsSuperseded;
 
         /// <summary>Cuts the link, and waits until its last request has ended.</summary>

@@ -258,11 +258,11 @@ internal sealed partial class ConsumerGate
     /// <summary>Callers that wait together share one read.</summary>
     private async Task ReadAsync(CancellationToken token)
     {
-        long askedAt = time.GetTimestamp();
+        long calledAt = time.GetTimestamp();
         await reading.WaitAsync(token);
         try
         {
-            if (readAt > askedAt)
+            if (readAt > calledAt)
             {
                 return;
             }

@@ -4,10 +4,10 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>The primary that a front wants to use, and the grant with which it asks.</summary>
+/// <summary>The primary that a front wants to use, and the grant that it presents.</summary>
 internal sealed record FrontTarget(string Uid, string Primary, long Term, string Consumer, long Token);
 
-/// <summary>Tells a front whether the unflushed writes that an earlier link acknowledged still exist.</summary>
+/// <summary>Shows a front whether the unflushed writes that an earlier link acknowledged still exist.</summary>
 /// <param name="Life">Changes when the primary's disk loses its cache, as in a power failure.</param>
 /// <param name="RecoveredLife">An earlier life whose writes the primary has copied back from its secondary, or empty.</param>
 /// <param name="MayMissWrites">The disk lost its cache while it was the secondary, and was promoted without a resync.</param>

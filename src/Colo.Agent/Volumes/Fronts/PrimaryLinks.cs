@@ -21,7 +21,7 @@ public sealed class PrimaryLinks(
     private static readonly TimeSpan AddressReuse = TimeSpan.FromSeconds(1);
 
     /// <summary>The last address of each node, for use while the API server is unavailable.</summary>
-    private readonly ConcurrentDictionary<string, (string Address, long AskedAt)> addresses = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (string Address, long ResolvedAt)> addresses = new(StringComparer.Ordinal);
 
     /// <summary>False if this agent has no way to learn the address of another one.</summary>
     public bool CanReachPeers => cluster.IsEnabled || options.PeerAddresses.Count > 0;
@@ -99,8 +99,8 @@ public sealed class PrimaryLinks(
             return configured ?? throw new IOException("its address is unknown (--peer-address)");
         }
 
-        if (mayReuse && addresses.TryGetValue(node, out (string Address, long AskedAt) last)
-            && (Stopwatch.GetElapsedTime(last.AskedAt) < AddressReuse
+        if (mayReuse && addresses.TryGetValue(node, out (string Address, long ResolvedAt) last)
+            && (Stopwatch.GetElapsedTime(last.ResolvedAt) < AddressReuse
                 || !addresses.TryUpdate(node, (last.Address, Stopwatch.GetTimestamp()), last)))
         {
             return last.Address;

@@ -49,5 +49,5 @@ internal sealed record FrontNode(
     ILogger Log);
 
 /// <summary>The record of a front's volume.</summary>
-/// <param name="IsDeletedAsync">Tells a deleted volume from one whose record is lost and will be rebuilt.</param>
+/// <param name="IsDeletedAsync">Distinguishes a deleted volume from one whose record is lost and will be rebuilt.</param>
 internal sealed record FrontRecord(IVolumeRecordStore Store, Func<CancellationToken, Task<bool>> IsDeletedAsync);

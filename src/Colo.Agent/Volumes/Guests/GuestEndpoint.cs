@@ -56,7 +56,7 @@ internal sealed class GuestEndpoint
     /// <summary>Call this when requests of an ended connection may still be on their way to the primary.</summary>
     public void BeginNewGroup() => Interlocked.Exchange(ref group, Node.NewId());
 
-    /// <summary>Asks the primary for the size of the disk, and whether it admits a guest.</summary>
+    /// <summary>Queries the primary for the size of the disk, and whether it admits a guest.</summary>
     public async ValueTask<NbdExportAnswer> FindAsync(GuestExportName name, bool isTcp, CancellationToken token)
     {
         try
@@ -138,7 +138,7 @@ internal sealed class GuestEndpoint
         return link;
     }
 
-    /// <summary>The primary checks the same. This check tells a guest that must leave from one that should wait.</summary>
+    /// <summary>The primary checks the same. This check distinguishes a guest that must leave from one that should wait.</summary>
     public string? RefusalBy(VolumeRecord record) =>
         ConsumerGate.RefusalByConsumers(record) ?? ConsumerGate.RefusalOfGuestNode(record, Node.Name, Node.ServesAllVolumes);
 

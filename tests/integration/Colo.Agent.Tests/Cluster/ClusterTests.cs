@@ -42,7 +42,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     }
 
     [Fact]
-    public async Task A_primary_that_restarts_asks_the_API_server_and_attaches_again_without_a_copy()
+    public async Task A_primary_that_restarts_queries_the_API_server_and_attaches_again_without_a_copy()
     {
         await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string uid = await pair.CreateAsync("disk");

@@ -175,7 +175,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
-    public async Task A_successor_tells_the_next_primary_that_it_has_changed_the_disk()
+    public async Task A_successor_notifies_the_next_primary_that_it_has_changed_the_disk()
     {
         string uid = await nodes.CreateAsync("b", "x");
         await using NbdClientDevice successor = await NbdClient.ConnectAsync(SharedUriOn("y", uid));

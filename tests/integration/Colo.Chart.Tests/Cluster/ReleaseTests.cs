@@ -43,7 +43,7 @@ public sealed class ReleaseTests
     }
 
     [Fact]
-    public async Task The_notes_tell_what_to_do_next_and_what_to_beware_of()
+    public async Task The_notes_say_what_to_do_next_and_what_to_beware_of()
     {
         ToolResult install = await ColoChart.HelmAsync(
             "install", "colo-operator", ColoChart.Folder, "--dry-run=client", "--namespace", "storage",

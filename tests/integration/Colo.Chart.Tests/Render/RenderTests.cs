@@ -201,7 +201,7 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task By_default_each_nodes_agent_asks_for_a_certificate_of_its_own_and_none_is_shared()
+    public async Task By_default_each_nodes_agent_requests_a_certificate_of_its_own_and_none_is_shared()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(ColoChart.Newest);
         Manifest daemonSet = manifests.Single(m => m.IsAgent), deployment = manifests.Single(m => m.Kind == "Deployment");

@@ -56,7 +56,7 @@ public class QemuNbdTests
     }
 
     [Fact]
-    public async Task Holes_zeroes_and_data_are_told_apart()
+    public async Task Holes_zeroes_and_data_are_distinguished()
     {
         using TempDirectory directory = new(onTmpfs: true);
         string file = await MakeRawAsync(directory);

@@ -21,7 +21,7 @@ public sealed class SigkillRoundsTests : IDisposable
     private readonly int seed = Number("COLO_SEED") ?? Random.Shared.Next(1_000_000);
 
     [Fact, Trait("Run", "faults")]
-    public async Task Nothing_acknowledged_is_lost_and_images_are_clean_whoever_is_killed_and_when()
+    public async Task Nothing_acknowledged_is_lost_and_images_are_clean_after_random_kills()
     {
         // The resync is throttled so that kills hit it. Frequent checkpoints keep replacing the buffers.
         await using ColoLocal colo = await ColoLocal.UpAsync(

@@ -48,10 +48,10 @@ internal sealed partial class TwoNodes
         await agent.WaitUntilAnsweringAsync(CancellationToken.None);
     }
 
-    public async Task CheckpointAsync() => await control.TryAskAsync(new ControlRequest("checkpoint"), CancellationToken.None);
+    public async Task CheckpointAsync() => await control.TrySendAsync(new ControlRequest("checkpoint"), CancellationToken.None);
 
     public async Task<ReplicatedVolumeStatus> StatusAsync() =>
-        (await control.AskAsync(new ControlRequest("status"), CancellationToken.None)).Volumes.Single().Volume.Status!;
+        (await control.SendAsync(new ControlRequest("status"), CancellationToken.None)).Volumes.Single().Volume.Status!;
 
     /// <summary>Also waits for the background resync of the writes that were in flight at a restart.</summary>
     public async Task UntilProtectedAsync()

@@ -135,8 +135,8 @@ internal sealed class MortalAgents(AgentWatcher watcher, Mortality mortality) : 
     public Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         watcher.LookAsync(uid, nodes, token);
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        watcher.AskAsync(uid, nodes, token);
+    public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        watcher.PollAsync(uid, nodes, token);
 
     public Colo.Contracts.Agent.AgentClient Client(string node) => new MortalClient(watcher.Client(node), mortality);
 }

@@ -352,7 +352,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
     }
 
     [Fact]
-    public async Task A_claim_that_asks_for_too_much_gets_an_Event_and_grows_after_a_smaller_request()
+    public async Task A_claim_that_requests_too_much_gets_an_Event_and_grows_after_a_smaller_request()
     {
         await CreateClaimAsync(Expandable);
         await BoundAsync();

@@ -24,7 +24,7 @@ internal sealed class SimAgents(SimProcess process, string node, SimWorld world)
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         [.. (await Task.WhenAll(nodes.Select(n => LookAsync(uid, n, token)))).Select(s => world.Mutant.Change(s))];
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+    public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         LookAsync(uid, nodes, token);
 
     public Contracts.Agent.AgentClient Client(string other) => calls.To(other);

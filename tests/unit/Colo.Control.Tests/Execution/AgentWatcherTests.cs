@@ -145,7 +145,7 @@ public sealed class AgentWatcherTests
     }
 
     [Fact]
-    public async Task An_agent_that_does_not_answer_for_its_volumes_holds_up_few_of_those_who_ask()
+    public async Task An_agent_that_does_not_answer_for_its_volumes_holds_up_few_callers()
     {
         TaskCompletionSource answer = new();
         await using FakeAgent agent = await FakeAgent.StartAsync(apiLevel: 2);
@@ -155,7 +155,7 @@ public sealed class AgentWatcherTests
         await Eventually.TrueAsync(() => watcher.Describe("node-a").Answers, "heard");
 
         Task<IReadOnlyList<ObservedAgent>>[] asked =
-            [.. Enumerable.Range(0, 40).Select(i => watcher.AskAsync($"v{i}", ["node-a"], CancellationToken.None))];
+            [.. Enumerable.Range(0, 40).Select(i => watcher.PollAsync($"v{i}", ["node-a"], CancellationToken.None))];
 
         await Eventually.TrueAsync(() => asked.Count(a => a.IsCompleted) == 32, "all but 8 have gone on");
         agent.Service.Questions.ShouldBe(8);

@@ -23,7 +23,7 @@ public sealed class ClaimTests
     }
 
     [Fact]
-    public async Task An_agent_that_claims_a_volume_of_other_nodes_is_not_heard()
+    public async Task An_agent_that_claims_a_volume_of_other_nodes_is_ignored()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
         await volume.UntilProtectedAsync();

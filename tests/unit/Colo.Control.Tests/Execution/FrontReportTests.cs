@@ -40,7 +40,7 @@ public sealed class FrontReportTests
     {
         state.Receive(Status("u"));
 
-        state.Apply("v", new StatusReply { Node = Status() }, askedAt: 0, isInOrder: false);
+        state.Apply("v", new StatusReply { Node = Status() }, polledAt: 0, isInOrder: false);
 
         state.Look("u").Front.ShouldNotBeNull();
     }

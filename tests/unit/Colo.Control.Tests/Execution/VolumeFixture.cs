@@ -222,8 +222,8 @@ internal sealed class WithFronts(AgentWatcher inner, Dictionary<string, FrontSta
     public async Task<IReadOnlyList<ObservedAgent>> LookAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
         [.. (await inner.LookAsync(uid, nodes, token)).Select(a => a.Answers ? a with { Front = fronts.GetValueOrDefault(a.Node) } : a)];
 
-    public Task<IReadOnlyList<ObservedAgent>> AskAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
-        inner.AskAsync(uid, nodes, token);
+    public Task<IReadOnlyList<ObservedAgent>> PollAsync(string uid, IReadOnlyCollection<string> nodes, CancellationToken token) =>
+        inner.PollAsync(uid, nodes, token);
 
     public Contracts.Agent.AgentClient Client(string node) => inner.Client(node);
 }

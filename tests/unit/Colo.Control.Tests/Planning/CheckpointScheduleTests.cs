@@ -13,7 +13,7 @@ public sealed class CheckpointScheduleTests
     }
 
     [Fact]
-    public void An_interval_of_zero_means_only_when_asked()
+    public void An_interval_of_zero_means_only_on_request()
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Checkpoint = new CheckpointSpec { Interval = default(Duration) } };
         ObservedReplica primary = Given.Primary() with { SinceCheckpoint = TimeSpan.FromDays(1) };
@@ -71,7 +71,7 @@ public sealed class CheckpointScheduleTests
     [Theory]
     [InlineData(BufferFullPolicy.Checkpoint, 1)]
     [InlineData(BufferFullPolicy.Detach, 0)]
-    public void A_filling_buffer_asks_for_one_if_the_policy_says_so(BufferFullPolicy policy, int expected)
+    public void A_filling_buffer_triggers_one_if_the_policy_says_so(BufferFullPolicy policy, int expected)
     {
         ReplicatedVolumeSpec spec = Given.Spec() with { Buffer = new BufferSpec { OnFull = policy } };
         ObservedReplica secondary = Given.Secondary() with { BufferedBytes = 750, BufferLimitBytes = 1000 };

@@ -7,7 +7,7 @@ public sealed class DeletionTests
     private static readonly VolumeIntent Delete = VolumeIntent.None with { Delete = true };
 
     [Fact]
-    public void Each_node_that_answers_is_asked_and_the_record_goes_last() =>
+    public void Each_node_that_answers_deletes_its_replica_and_the_record_goes_last() =>
         Plan(null, Given.Primary(), Given.Secondary()).Actions.ShouldBe(
             [
                 new VolumeAction.DeleteReplica("node-a", 7, null), new VolumeAction.DeleteReplica("node-b", 7, null),

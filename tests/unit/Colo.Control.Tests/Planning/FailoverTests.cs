@@ -43,7 +43,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
-    public void A_primary_that_came_back_is_asked_again_if_the_other_copy_cannot_take_over()
+    public void A_primary_that_came_back_is_used_again_if_the_other_copy_cannot_take_over()
     {
         ObservedReplica lost = Given.Empty("node-a") with { MissingFor = TimeSpan.FromSeconds(60) };
         VolumePlan plan = Given.Plan(Given.Record(), lost, Survivor);

@@ -78,7 +78,7 @@ public sealed class TakeoverTests
     }
 
     [Fact]
-    public void The_former_primary_stays_out_after_its_successor_acknowledged_a_write_alone()
+    public void The_former_primary_stays_out_after_its_successor_acknowledged_a_degraded_write()
     {
         VolumePlan plan = Given.Plan(Switched with { SecondaryState = SecondaryState.Stale }, Given.Empty("node-a"), Dead);
 

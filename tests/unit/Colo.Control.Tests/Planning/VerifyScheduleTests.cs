@@ -79,7 +79,7 @@ public sealed class VerifyScheduleTests
     }
 
     [Fact]
-    public void An_older_agent_is_not_asked() =>
+    public void An_older_agent_gets_no_request() =>
         Plan(Last(Now - Week), Now, Spec(), new VolumeIntent { Verify = "mine" }, Given.Primary(), Given.Uid, Now).Actions.ShouldBeEmpty();
 
     [Fact]

@@ -64,7 +64,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Its_content_is_the_file_in_the_blocks_that_were_asked_for()
+    public async Task Its_content_is_the_file_in_the_requested_block_size()
     {
         device.BackingFile.ShouldBe(Image);
         (await Tool.RunAsync("blockdev", "--getsize64", "--getss", device.Path)).EnsureSuccess().Split('\n')

@@ -159,7 +159,7 @@ public class HandshakeTests
     }
 
     [Fact]
-    public async Task A_meta_context_that_was_not_asked_for_is_refused()
+    public async Task A_meta_context_that_was_not_requested_is_refused()
     {
         await using ScriptedServer server = AfterGreeting(async connection =>
         {

@@ -137,7 +137,7 @@ public class ReplyTests
     }
 
     [Fact]
-    public async Task Block_status_is_clipped_to_what_was_asked()
+    public async Task Block_status_is_clipped_to_the_requested_range()
     {
         await using ScriptedServer server = new(Compact, async connection =>
         {
@@ -193,7 +193,7 @@ public class ReplyTests
     }
 
     [Fact]
-    public async Task One_extent_is_asked_for_by_REQ_ONE()
+    public async Task One_extent_is_requested_by_REQ_ONE()
     {
         await using ScriptedServer server = new(Compact, async connection =>
         {

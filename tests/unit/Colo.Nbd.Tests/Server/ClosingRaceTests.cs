@@ -39,7 +39,7 @@ public sealed class ClosingRaceTests
     }
 
     [Fact]
-    public async Task A_connection_whose_provider_answers_after_the_close_is_refused_and_may_ask_for_another()
+    public async Task A_connection_whose_provider_answers_after_the_close_is_refused_and_may_request_another()
     {
         NbdExport closed = new("a", new MemoryDisk(Size));
         NbdExport other = new("b", new MemoryDisk(Size));

@@ -156,7 +156,7 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task Large_minimum_blocks_are_refused_to_a_client_that_did_not_ask_for_them()
+    public async Task Large_minimum_blocks_are_refused_to_a_client_that_did_not_request_them()
     {
         MemoryDisk disk = new(1 << 20) { Capabilities = new(MinimumBlockBytes: 4096) };
         await using ServerFixture server = await ServerFixture.StartAsync(disk);
