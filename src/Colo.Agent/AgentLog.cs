@@ -92,7 +92,7 @@ internal static partial class AgentLog
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]
     public static partial void LeaseHeld(this ILogger log, string @namespace, string lease);
 
-    [LoggerMessage(1501, LogLevel.Warning, "cannot renew lease {Namespace}/{Lease}; guests are still served: {Reason}")]
+    [LoggerMessage(1501, LogLevel.Warning, "cannot renew lease {Namespace}/{Lease}. Guests are still served: {Reason}")]
     public static partial void LeaseNotRenewed(this ILogger log, string @namespace, string lease, string reason);
 
     [LoggerMessage(

@@ -56,14 +56,14 @@ public sealed class DirtyBitmap
 
     public static long StoredBytesFor(long lengthBytes, int grainBytes) => CountWords(CountGrains(lengthBytes, grainBytes)) * sizeof(long);
 
-    /// <summary>Marks every grain that <paramref name="range"/> touches; returns how many were not marked before.</summary>
+    /// <summary>Marks every grain that <paramref name="range"/> touches. Returns how many were not marked before.</summary>
     public long Set(BlockRange range)
     {
         Require(range);
         return range.IsEmpty ? 0 : SetGrains(range.Offset >> grainShift, ((range.End - 1) >> grainShift) + 1);
     }
 
-    /// <summary>Unmarks the grains that are completely inside <paramref name="range"/>; returns how many were marked.</summary>
+    /// <summary>Unmarks the grains that are completely inside <paramref name="range"/>. Returns how many were marked.</summary>
     public long Clear(BlockRange range)
     {
         Require(range);

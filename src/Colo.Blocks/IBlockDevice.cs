@@ -24,7 +24,7 @@ public interface IBlockDevice : IAsyncDisposable
     /// <summary>Makes the range read as zeroes. Cheap for any length if <see cref="DeviceCapabilities.CanZeroFast"/>.</summary>
     ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None);
 
-    /// <summary>A hint that the content is no longer needed; reads afterwards give the old bytes or zeroes.</summary>
+    /// <summary>A hint that the content is no longer needed. Reads afterwards give the old bytes or zeroes.</summary>
     ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None);
 
     /// <summary>Makes all previously completed writes durable (fdatasync).</summary>
@@ -83,11 +83,11 @@ public enum RequestFlags
 
 /// <summary>Constant while the device is open.</summary>
 /// <param name="IsReadOnly">Writes fail with <see cref="BlockStatus.NotPermitted"/>.</param>
-/// <param name="CanDiscard">Discard frees space; otherwise it succeeds and does nothing.</param>
+/// <param name="CanDiscard">Discard frees space. If false, it succeeds and does nothing.</param>
 /// <param name="CanZeroFast">Write zeroes with <see cref="RequestFlags.FastOnly"/> can succeed.</param>
 /// <param name="FlushCoversAll">A flush covers the completed writes of all clients (NBD's CAN_MULTI_CONN).</param>
-/// <param name="MinimumBlockBytes">Power of two; every offset and length must be a multiple.</param>
-/// <param name="PreferredBlockBytes">Power of two; smaller requests cost a read-modify-write.</param>
+/// <param name="MinimumBlockBytes">A power of two. Every offset and length must be a multiple.</param>
+/// <param name="PreferredBlockBytes">A power of two. Smaller requests cost a read-modify-write.</param>
 public sealed record DeviceCapabilities(
     bool IsReadOnly = false,
     bool CanDiscard = true,

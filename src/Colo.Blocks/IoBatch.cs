@@ -19,7 +19,7 @@ public static class IoBatch
     [ThreadStatic]
     private static int depth;
 
-    /// <summary>Opens a batch; a nested one joins the outer one. Dispose ends it.</summary>
+    /// <summary>Opens a batch. A nested one joins the outer one. Dispose ends it.</summary>
     public static Scope Begin()
     {
         depth++;

@@ -111,7 +111,7 @@ internal sealed unsafe class BounceBuffer : IDisposable
     /// <summary>One page, which is a multiple of all common logical block sizes.</summary>
     private const int AlignmentBytes = 4096;
 
-    /// <summary>Shared zeroes to write from; never freed, never written.</summary>
+    /// <summary>Shared zeroes to write from. They are never freed or written.</summary>
     private static readonly byte* SharedZeroes = AllocateZeroes();
 
     private byte* memory;

@@ -25,7 +25,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
 
     private int Number => (int)handle;
 
-    /// <summary>Keeps the descriptor open for one call; false once it is closed. Pair with <see cref="Exit"/>.</summary>
+    /// <summary>Keeps the descriptor open for one call. Returns false once it is closed. Pair with <see cref="Exit"/>.</summary>
     public bool TryEnter()
     {
         bool entered = false;
@@ -218,7 +218,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
         return Libc.Fstatfs(Number, &result) < 0 ? 0 : result.Type;
     }
 
-    /// <summary>Takes an OFD lock on the whole file; 0, or the errno (EAGAIN or EACCES if it is already locked).</summary>
+    /// <summary>Takes an OFD lock on the whole file. Returns 0 or the errno (EAGAIN or EACCES if it is already locked).</summary>
     public int TryLock(bool exclusive)
     {
         FileLock wanted = new() { Type = exclusive ? Constants.F_WRLCK : Constants.F_RDLCK };

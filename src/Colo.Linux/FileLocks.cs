@@ -37,7 +37,7 @@ internal static class FileLocks
         {
             throw new FileOpenException(
                 FileOpenError.Other, path,
-                $"cannot be locked ({Marshal.GetPInvokeErrorMessage(errno)}); its file system must support OFD locks");
+                $"cannot be locked ({Marshal.GetPInvokeErrorMessage(errno)}). Its file system must support OFD locks");
         }
 
         int? holder = descriptor.LockHolder(exclusive) ?? FindHolder(descriptor);

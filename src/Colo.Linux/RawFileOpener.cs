@@ -138,7 +138,7 @@ internal static class RawFileOpener
             throw new FileOpenException(
                 FileOpenError.BadLength,
                 path,
-                $"is {length} bytes long; O_DIRECT needs a multiple of {block} bytes here (grow it to {(length / block + 1) * block})");
+                $"is {length} bytes long. O_DIRECT needs a multiple of {block} bytes here (grow it to {(length / block + 1) * block})");
         }
 
         return new FileFacts(
@@ -192,7 +192,7 @@ internal static class RawFileOpener
         Errno.EPERM or Errno.EACCES or Errno.EROFS =>
             Failed(FileOpenError.AccessDenied, path, options.ReadOnly ? "is not readable" : "is not writable", errno),
         Errno.EINVAL when options.DirectIo =>
-            Failed(FileOpenError.DirectIoUnsupported, path, "its file system refuses O_DIRECT; open it through the page cache", errno),
+            Failed(FileOpenError.DirectIoUnsupported, path, "its file system refuses O_DIRECT. Open it through the page cache", errno),
         _ => Failed(FileOpenError.Other, path, "cannot be opened", errno),
     };
 

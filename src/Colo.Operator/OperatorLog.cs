@@ -3,7 +3,7 @@ namespace Colo.Operator;
 /// <summary>Stable event IDs: 2000 process and configuration, 2100 agents, 2200 volumes, 2300 requests.</summary>
 internal static partial class OperatorLog
 {
-    [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads; it manages the volumes of {Namespaces}")]
+    [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads. It manages the volumes of {Namespaces}")]
     public static partial void Leads(this ILogger log, string identity, string namespaces);
 
     [LoggerMessage(2001, LogLevel.Error, "operator {Identity} lost its leadership and exits: {Reason}")]

@@ -68,7 +68,7 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
         if ((word & L2Entry.Compressed) != 0)
         {
             Require(file.IsReadOnly, Qcow2Fault.Unsupported, at, "an image with compressed clusters can only be opened read-only");
-            Require(header.UsesDeflate, Qcow2Fault.Unsupported, at, "its clusters are compressed with zstd; only zlib is supported");
+            Require(header.UsesDeflate, Qcow2Fault.Unsupported, at, "its clusters are compressed with zstd. Only zlib is supported");
             long descriptor = ~L2Entry.Decode(word, bitmap, geometry.ExtendedL2).FileOffset;
             Require(CompressedClusters.Locate(geometry, descriptor).OffsetBytes < fileBytes, Qcow2Fault.OutOfFile, at,
                 "a compressed cluster is past the end of the file");
@@ -113,7 +113,7 @@ internal sealed class MappingCheck(IImageFile file, Qcow2Header header)
 
         if (offset > fileEnd - bytes)
         {
-            throw Error(Qcow2Fault.OutOfFile, at, $"the {what} is at {offset} and has {bytes} bytes; the file has {file.LengthBytes}");
+            throw Error(Qcow2Fault.OutOfFile, at, $"the {what} is at {offset} and has {bytes} bytes. The file has {file.LengthBytes}");
         }
 
         for (long cluster = offset >> geometry.ClusterBits; cluster < geometry.ClustersFor(offset + bytes); cluster++)

@@ -38,16 +38,16 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         Require(status == BlockStatus.Ok, Qcow2Fault.Io, 0, $"the header cannot be read: {status}");
         Require(U32(0) == Magic, Qcow2Fault.NotQcow2, 0, "not a qcow2 image: it does not begin with 'QFI' 0xfb");
         uint version = U32(4);
-        Require(version is 2 or 3, Qcow2Fault.Unsupported, 4, $"version {version}; 2 and 3 are supported");
+        Require(version is 2 or 3, Qcow2Fault.Unsupported, 4, $"version {version}. Versions 2 and 3 are supported");
         uint encryption = U32(32);
         Require(encryption == 0, Qcow2Fault.Unsupported, 32,
-            $"the image is encrypted (method {encryption}); encrypted images are not supported");
+            $"the image is encrypted (method {encryption}). Encrypted images are not supported");
 
         ulong features = version == 2 ? 0 : U64(72);
         Require((features & Corrupt) == 0, Qcow2Fault.MarkedCorrupt, 72,
-            "the image is marked corrupt; repair it with `qemu-img check -r all` first");
+            "the image is marked corrupt. Repair it with `qemu-img check -r all` first");
         Require((features & ExternalDataFile) == 0, Qcow2Fault.Unsupported, 72,
-            "the image keeps its data in another file; this is not supported");
+            "the image keeps its data in another file. This is not supported");
         ulong unknown = features & ~(Dirty | CompressionType | ExtendedL2);
         Require(unknown == 0, Qcow2Fault.Unsupported, 72, $"unknown incompatible features 0x{unknown:x}");
 
@@ -55,18 +55,18 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         uint clusterBits = U32(20);
         int minimumBits = extended ? MinimumClusterBitsExtendedL2 : MinimumClusterBits;
         Require(clusterBits >= minimumBits && clusterBits <= MaximumClusterBits, Qcow2Fault.InvalidField, 20,
-            $"cluster_bits is {clusterBits}; {minimumBits} to {MaximumClusterBits} are allowed");
+            $"cluster_bits is {clusterBits}. Only {minimumBits} to {MaximumClusterBits} are allowed");
         Geometry geometry = new((int)clusterBits, extended);
 
         ulong diskBytes = U64(24);
         Require(diskBytes <= long.MaxValue - (1 << MaximumClusterBits), Qcow2Fault.TooLarge, 24,
-            $"the disk has {diskBytes} bytes; less than 2^63 are allowed");
+            $"the disk has {diskBytes} bytes. Less than 2^63 are allowed");
         uint l1Entries = U32(36);
         long needed = geometry.L1EntriesFor((long)diskBytes);
         Require(l1Entries <= MaximumL1Entries, Qcow2Fault.TooLarge, 36,
-            $"the L1 table has {l1Entries} entries; at most {MaximumL1Entries} are allowed");
+            $"the L1 table has {l1Entries} entries. At most {MaximumL1Entries} are allowed");
         Require(l1Entries >= needed, Qcow2Fault.InvalidField, 36,
-            $"the L1 table has {l1Entries} entries; a disk of {diskBytes} bytes needs {needed}");
+            $"the L1 table has {l1Entries} entries. A disk of {diskBytes} bytes needs {needed}");
 
         return new(geometry, (int)version, (long)diskBytes, (int)l1Entries, (long)(U64(40) & long.MaxValue), BackingName())
         {
@@ -104,9 +104,9 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
             }
 
             Require(length <= MaximumBackingNameBytes, Qcow2Fault.TooLarge, 16,
-                $"the backing file name has {length} bytes; at most {MaximumBackingNameBytes} are allowed");
+                $"the backing file name has {length} bytes. At most {MaximumBackingNameBytes} are allowed");
             Require(offset <= (ulong)geometry.ClusterBytes - length, Qcow2Fault.OutOfFile, 8,
-                $"the backing file name is at {offset}; it must be in the first cluster");
+                $"the backing file name is at {offset}. It must be in the first cluster");
             byte[] name = new byte[length];
             BlockStatus read = file.Read((long)offset, name);
             Require(read == BlockStatus.Ok, Qcow2Fault.Io, (int)offset, $"the backing file name cannot be read: {read}");
@@ -133,7 +133,7 @@ internal sealed record Qcow2Header(Geometry Geometry, int Version, long DiskByte
         byte[] format = Encoding.UTF8.GetBytes(backingFormat ?? "");
         if (name.Length > MaximumBackingNameBytes)
         {
-            throw new ArgumentException($"the backing file name has {name.Length} bytes; at most {MaximumBackingNameBytes} are allowed");
+            throw new ArgumentException($"the backing file name has {name.Length} bytes. At most {MaximumBackingNameBytes} are allowed");
         }
 
         int nameOffset = HeaderBytes + 8 + ((format.Length + 7) & ~7) + 8;

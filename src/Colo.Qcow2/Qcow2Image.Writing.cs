@@ -45,7 +45,7 @@ public sealed partial class Qcow2Image
             if (clusterBits is < Qcow2Header.MinimumClusterBitsExtendedL2 or > Qcow2Header.MaximumClusterBits)
             {
                 throw new ArgumentException(
-                    $"clusterBits is {clusterBits}; "
+                    $"clusterBits is {clusterBits}. Only "
                     + $"{Qcow2Header.MinimumClusterBitsExtendedL2} to {Qcow2Header.MaximumClusterBits} are allowed");
             }
 
@@ -53,7 +53,7 @@ public sealed partial class Qcow2Image
             if (lengthBytes < 0 || geometry.L1EntriesFor(lengthBytes) > Qcow2Header.MaximumL1Entries)
             {
                 throw new ArgumentException(
-                    $"lengthBytes is {lengthBytes}; 0 to {(long)Qcow2Header.MaximumL1Entries << (2 * clusterBits - 4)} are allowed");
+                    $"lengthBytes is {lengthBytes}. Only 0 to {(long)Qcow2Header.MaximumL1Entries << (2 * clusterBits - 4)} are allowed");
             }
 
             int l1Entries = (int)geometry.L1EntriesFor(lengthBytes);

@@ -11,7 +11,7 @@ public enum ReplicationError
     /// <summary>A write could not be forwarded. The primary becomes degraded.</summary>
     Forward = 2,
 
-    /// <summary>The old content could not be saved before a write; that write did not happen.</summary>
+    /// <summary>The old content could not be saved before a write. That write did not happen.</summary>
     Backup = 3,
 
     SecondaryDisk = 4,

@@ -6,7 +6,7 @@ public enum ReplicationFault
 
     Superseded,
 
-    /// <summary>The call is not allowed in the present state; the message names what is missing.</summary>
+    /// <summary>The call is not allowed in the present state. The message names what is missing.</summary>
     WrongState,
 
     /// <summary>Disks that do not belong together (lengths differ, cannot be emptied).</summary>
@@ -19,7 +19,7 @@ public enum ReplicationFault
 
     CheckpointFailed,
 
-    /// <summary>The arbiter did not answer, or refused; try again.</summary>
+    /// <summary>The arbiter did not answer, or refused. Try again.</summary>
     Arbiter,
 
     Failed,

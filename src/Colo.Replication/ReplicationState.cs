@@ -66,7 +66,7 @@ public static class ReplicationTransitions
 
     private static string Explain(ReplicationState state, ReplicationEvent what) => state switch
     {
-        ReplicationState.None => $"{what}: replication was not started; call Start first",
+        ReplicationState.None => $"{what}: replication was not started. Call Start first",
         ReplicationState.Running => $"{what}: replication is already running",
         _ => $"{what} is not allowed in state {state}",
     };

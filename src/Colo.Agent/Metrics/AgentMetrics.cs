@@ -69,10 +69,10 @@ public sealed class AgentMetrics
         checkpointAge = make.CreateGauge("colo_checkpoint_age_seconds", "time since the last checkpoint", Labels);
         bufferBytes = make.CreateGauge("colo_buffer_bytes", "size of the checkpoint buffers (active and hidden disk)", Labels);
         bufferLimit = make.CreateGauge("colo_buffer_limit_bytes", "size limit of the checkpoint buffers", Labels);
-        resyncRatio = make.CreateGauge("colo_resync_ratio", "share of the running resync that is done; 1 if none runs", Labels);
+        resyncRatio = make.CreateGauge("colo_resync_ratio", "share of the running resync that is done, or 1 if none runs", Labels);
         resyncRemaining = make.CreateGauge("colo_resync_bytes_remaining", "bytes left of the running resync", Labels);
         resyncRate = make.CreateGauge("colo_resync_bytes_per_second", "rate of the running resync", Labels);
-        verifyRatio = make.CreateGauge("colo_verify_ratio", "share of the running verify that is done; 1 if none runs", Labels);
+        verifyRatio = make.CreateGauge("colo_verify_ratio", "share of the running verify that is done, or 1 if none runs", Labels);
         verifyDifferent = make.CreateCounter(
             "colo_verify_different_bytes_total", "bytes in blocks that a verify found different on the two disks", Labels);
         promotions = make.CreateCounter("colo_promotion_total", "promotions of this node's replica", Labels);

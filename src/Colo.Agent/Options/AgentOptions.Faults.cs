@@ -4,10 +4,10 @@ namespace Colo.Agent.Options;
 
 public sealed partial class AgentOptions
 {
-    /// <summary>sockaddr_un holds 108 bytes; a volume's socket adds its uid (63) and "-vmview.sock".</summary>
+    /// <summary>sockaddr_un holds 108 bytes. A volume's socket adds its uid (63) and "-vmview.sock".</summary>
     private const int MaxSocketDirectoryLength = 108 - 1 - 63 - 13;
 
-    /// <summary>A Kubernetes object's name has at most 253 characters; the node's Lease is "colo-agent-" and the node's name.</summary>
+    /// <summary>A Kubernetes object's name has at most 253 characters. The node's Lease is "colo-agent-" and the node's name.</summary>
     private const int MaxNodeNameLength = 253 - 11;
     private const int MaxPoolNameLength = 63;
 

@@ -69,7 +69,7 @@ internal sealed class ClusterConnection : IDisposable
 
         return kubeconfig is null && context is null && KubernetesClientConfiguration.IsInCluster()
             ? KubernetesClientConfiguration.InClusterConfig()
-            : throw new FileNotFoundException($"there is no {path}; give one with --kubeconfig or $KUBECONFIG");
+            : throw new FileNotFoundException($"there is no {path}. Give one with --kubeconfig or $KUBECONFIG");
     }
 
     private static K8SConfiguration Merged(string[] files)

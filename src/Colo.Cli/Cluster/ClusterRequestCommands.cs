@@ -81,14 +81,14 @@ internal static class ClusterRequestCommands
     private static string SecondaryOf(ClusterVolume volume) => volume.Readable().Status is { CurrentSecondary.Length: > 0 } status
         ? status.CurrentSecondary
         : throw new CommandException(
-            ExitCode.Failed, $"{volume.Namespace}/{volume.Name} has no secondary to switch to; name a node with --to");
+            ExitCode.Failed, $"{volume.Namespace}/{volume.Name} has no secondary to switch to. Name a node with --to");
 
     private static VolumeRequest FailOver(ClusterVolume volume, string? uid, RecoveryPoint? recoveryPoint)
     {
         if (uid is not null && uid != volume.Uid)
         {
             throw new CommandException(
-                ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}; nothing was requested");
+                ExitCode.Failed, $"'{uid}' is not the UID of {volume.Namespace}/{volume.Name}. Nothing was requested");
         }
 
         return VolumeRequest.FailOver(volume.Readable().Status?.Term ?? 0, uid, recoveryPoint);
@@ -143,7 +143,7 @@ internal static class ClusterRequestCommands
         { Outcome: RequestOutcome.Refused } => throw new CommandException(ExitCode.Failed, $"{what} was refused: {outcome.Message}"),
         { } => throw new CommandException(ExitCode.Failed, $"{what} failed: {outcome.Message}"),
         null =>
-            throw new CommandException(ExitCode.Failed, $"{what} was accepted, but its result is unknown; see `{CalledAs.Command} events`"),
+            throw new CommandException(ExitCode.Failed, $"{what} was accepted, but its result is unknown. See `{CalledAs.Command} events`"),
     };
 
     private static int Say(string sentence)
@@ -158,7 +158,7 @@ internal static class ClusterRequestCommands
         (bool? runs, string sentence) = await lease.EvaluateAsync(token);
         return new CommandException(
             runs == false ? ExitCode.NotRunning : ExitCode.TimedOut,
-            $"{what}: no outcome within {new Duration(timeout)}; {sentence}. "
+            $"{what}: no outcome within {new Duration(timeout)}. {char.ToUpperInvariant(sentence[0])}{sentence[1..]}. "
             + $"The request expires if it does not start within a minute. To cancel it: {request.CancelCommand(volume)}");
     }
 }

@@ -147,6 +147,6 @@ internal static class ClusterStatusCommand
 
     /// <summary>An idle watch still receives a bookmark every minute.</summary>
     private static string? SilenceOf(Informer<JsonObject> informer) => informer.SilentFor is { TotalSeconds: > 90 } silent
-        ? $"the cluster has not answered for {Age.Span(silent)}; this status may be outdated"
+        ? $"the cluster has not answered for {Age.Span(silent)}. This status may be outdated"
         : null;
 }

@@ -118,7 +118,7 @@ internal sealed class RequestOutcomeWatch(VolumeClient client, VolumeRequest req
         {
             RequestProgress.Answered => seen.Status.LastRequest,
             RequestProgress.Replaced =>
-                throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile; see status"),
+                throw new CommandException(ExitCode.Failed, $"{what}: another {request.Verb} was requested meanwhile. See status"),
             _ => null,
         };
     }

@@ -33,13 +33,13 @@ internal static class VerifyWatch
             if (latest?.Id != id && waited > AppearsWithin)
             {
                 throw new CommandException(
-                    ExitCode.Failed, $"verify of {name}: it started, but the status does not show it; see `{CalledAs.Command} events`");
+                    ExitCode.Failed, $"verify of {name}: it started, but the status does not show it. See `{CalledAs.Command} events`");
             }
 
             if (waited > limit)
             {
                 throw new CommandException(
-                    ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}; it continues: see status");
+                    ExitCode.TimedOut, $"verify of {name}: not complete within {new Duration(limit.Value)}. It continues. See status");
             }
 
             await Task.Delay(Poll, token);

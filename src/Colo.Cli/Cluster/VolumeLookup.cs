@@ -19,10 +19,10 @@ internal static class VolumeLookup
             {
                 1 => same[0],
                 0 => throw new CommandException(
-                    ExitCode.Usage, $"no volume '{name}' in any namespace; {TheseExist(all, v => $"{v.Namespace}/{v.Name}")}"),
+                    ExitCode.Usage, $"no volume '{name}' in any namespace. {TheseExist(all, v => $"{v.Namespace}/{v.Name}")}"),
                 _ => throw new CommandException(ExitCode.Usage,
-                    $"there are volumes named '{name}' in the namespaces {string.Join(", ", same.Select(v => v.Namespace))}: "
-                    + "choose one with -n"),
+                    $"there are volumes named '{name}' in the namespaces {string.Join(", ", same.Select(v => v.Namespace))}. "
+                    + "Choose one with -n"),
             };
         }
 
@@ -39,9 +39,9 @@ internal static class VolumeLookup
             ClusterVolume[] elsewhere = [.. all.Where(v => v.Name == name)];
             return new CommandException(ExitCode.Usage, elsewhere.Length switch
             {
-                0 => $"{missing}; {TheseExist([.. all.Where(v => v.Namespace == @namespace)], v => v.Name)}",
-                1 => $"{missing}; there is one in namespace {elsewhere[0].Namespace} (-n {elsewhere[0].Namespace})",
-                _ => $"{missing}; it exists in the namespaces {string.Join(", ", elsewhere.Select(v => v.Namespace))}: choose one with -n",
+                0 => $"{missing}. {TheseExist([.. all.Where(v => v.Namespace == @namespace)], v => v.Name)}",
+                1 => $"{missing}. There is one in namespace {elsewhere[0].Namespace} (-n {elsewhere[0].Namespace})",
+                _ => $"{missing}. It exists in the namespaces {string.Join(", ", elsewhere.Select(v => v.Namespace))}. Choose one with -n",
             });
         }
         catch (CommandException e)
@@ -56,7 +56,7 @@ internal static class VolumeLookup
 
         try
         {
-            return new CommandException(ExitCode.Usage, $"{missing}; {TheseExist(await client.ListAsync(@namespace, token), v => v.Name)}");
+            return new CommandException(ExitCode.Usage, $"{missing}. {TheseExist(await client.ListAsync(@namespace, token), v => v.Name)}");
         }
         catch (CommandException)
         {
@@ -66,8 +66,8 @@ internal static class VolumeLookup
 
     private static string TheseExist(IReadOnlyList<ClusterVolume> volumes, Func<ClusterVolume, string> shown) => volumes.Count switch
     {
-        0 => "there are none",
-        <= NamesShown => $"there are: {string.Join(", ", volumes.Select(shown))}",
-        _ => $"there are {volumes.Count}, among them {string.Join(", ", volumes.Take(NamesShown).Select(shown))}",
+        0 => "There are none",
+        <= NamesShown => $"There are: {string.Join(", ", volumes.Select(shown))}",
+        _ => $"There are {volumes.Count}, among them {string.Join(", ", volumes.Take(NamesShown).Select(shown))}",
     };
 }

@@ -15,7 +15,7 @@ internal sealed record VolumeRequest(string Verb, string Value)
 
     public string Key => $"{ReplicatedVolume.Group}/{Verb}";
 
-    /// <summary>The UID of the volume whose acknowledged writes may be lost; null: none may.</summary>
+    /// <summary>The UID of the volume whose acknowledged writes may be lost. Null if none may be lost.</summary>
     public string? AcceptDataLoss { get; init; }
 
     public RecoveryPoint? RecoveryPoint { get; init; }

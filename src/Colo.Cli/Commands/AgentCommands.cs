@@ -102,7 +102,7 @@ internal static class AgentCommands
         LocalLayout layout = parsed.Layout();
         LocalState state = LocalState.LoadRequired(layout);
         LocalAgent agent = state.Agents.FirstOrDefault(a => a.Node == node)
-            ?? throw new CommandException(ExitCode.Usage, $"no node '{node}'; there are: {string.Join(", ", state.Nodes)}");
+            ?? throw new CommandException(ExitCode.Usage, $"no node '{node}'. There are: {string.Join(", ", state.Nodes)}");
         return (layout, state, new AgentProcess(layout, agent));
     }
 }

@@ -7,7 +7,7 @@ internal static class DownCommand
 {
     public static Command Create()
     {
-        Option<bool> keep = new("--keep-data") { Description = "Stop the processes only; `up` brings the same volumes back" };
+        Option<bool> keep = new("--keep-data") { Description = "Stop the processes only. `up` brings the same volumes back" };
         Command command = new("down", "Stop the control loop and the agents, and remove the volumes") { keep };
         command.SetAction((parsed, token) => RunAsync(parsed.Layout(), parsed.GetValue(keep), token));
         return command;
@@ -26,7 +26,7 @@ internal static class DownCommand
         await Task.WhenAll(state.Agents.Select(a => new AgentProcess(layout, a).StopAsync(token)));
         if (keep)
         {
-            Console.WriteLine($"stopped; the data stays in {layout.Root}");
+            Console.WriteLine($"stopped. The data stays in {layout.Root}");
         }
         else
         {

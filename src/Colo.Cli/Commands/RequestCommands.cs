@@ -98,7 +98,7 @@ internal static class RequestCommands
                 .UntilAsync(name, s => line.HasEnded(s.Verify, request.Id), bound, token) is { } ended
                 ? VerifyOutcome.Report(name, ended.Single().Volume.Status!.Verify!)
                 : throw new CommandException(
-                    ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}; it continues: see status");
+                    ExitCode.TimedOut, $"verify: not complete within {new Duration(bound)}. It continues. See status");
         });
         return command;
     }
@@ -148,7 +148,7 @@ internal static class RequestCommands
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
             throw new CommandException(
-                ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}; it continues: see status");
+                ExitCode.TimedOut, $"{request.Verb}: no outcome within {new Duration(timeout)}. It continues. See status");
         }
     }
 }

@@ -117,7 +117,7 @@ internal static class StatusCommand
         reports = [.. reports.Where(r => volume is null || r.Volume.Metadata.Name == volume)];
         return reports.Count == 0 && volume is not null
             ? throw new CommandException(
-                ExitCode.Usage, $"no volume '{volume}'; there are: {string.Join(", ", state.Volumes.Select(v => v.Name))}")
+                ExitCode.Usage, $"no volume '{volume}'. There are: {string.Join(", ", state.Volumes.Select(v => v.Name))}")
             : (reports, reply is not null);
     }
 }

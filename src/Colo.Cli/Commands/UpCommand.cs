@@ -12,7 +12,7 @@ internal static class UpCommand
     {
         Option<string[]> files = new("--file", "-f")
         {
-            Description = "Manifest of one or several ReplicatedVolumes, or a directory of them; may be given several times",
+            Description = "Manifest of one or several ReplicatedVolumes, or a directory of them. Can be repeated",
             HelpName = "volume.yaml",
             AllowMultipleArgumentsPerToken = false,
         };
@@ -71,7 +71,7 @@ internal static class UpCommand
             string reasons = string.Concat((last?.Volumes ?? []).Where(v => v.Volume.Status!.Phase != VolumePhase.Protected)
                 .Select(v => $"{v.Volume.Metadata.Name} is {v.Volume.Status!.Phase}: {v.Volume.Status.Message}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
-                $"{reasons}not every volume is Protected after {new Duration(timeout)}; it continues in the background: "
+                $"{reasons}not every volume is Protected after {new Duration(timeout)}. It continues in the background: "
                 + $"coloctl local status --dir {layout.Root}");
         }
 
@@ -264,7 +264,7 @@ internal static class UpCommand
     {
         foreach (ReplicatedVolume volume in ready.Select(r => r.Volume))
         {
-            Console.WriteLine($"{volume.Metadata.Name} is {volume.Status!.Phase}; its guest connects to");
+            Console.WriteLine($"{volume.Metadata.Name} is {volume.Status!.Phase}. Its guest connects to");
             Console.WriteLine($"  {volume.Status.Endpoint?.Uri}");
             Console.WriteLine("or to this unix socket, whose path stays the same after a failover:");
             Console.WriteLine($"  {volume.Status.Endpoint?.Unix}");

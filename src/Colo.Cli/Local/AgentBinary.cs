@@ -21,7 +21,7 @@ public static class AgentBinary
         }
 
         return FromBuildOutput() ?? throw new CommandException(
-            ExitCode.Usage, $"{Name} is neither next to coloctl nor built in this repository; name it in {Variable}");
+            ExitCode.Usage, $"{Name} is neither next to coloctl nor built in this repository. Name it in {Variable}");
     }
 
     /// <summary>Looks only in src/Colo.Agent/bin, because another user may have planted a program in a parent directory.</summary>

@@ -53,7 +53,7 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         shell.WaitForExit();
         if (!int.TryParse(answer, NumberStyles.Integer, CultureInfo.InvariantCulture, out int pid))
         {
-            throw new CommandException(ExitCode.Failed, $"{file} could not be started; see {LogFile}");
+            throw new CommandException(ExitCode.Failed, $"{file} could not be started. See {LogFile}");
         }
 
         try

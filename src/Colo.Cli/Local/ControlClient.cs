@@ -35,5 +35,5 @@ public sealed class ControlClient(LocalLayout layout)
     public async Task<ControlReply> SendAsync(ControlRequest request, CancellationToken token) =>
         await TrySendAsync(request, token)
         ?? throw new CommandException(
-            ExitCode.NotRunning, $"no control loop runs for {layout.Root}; `coloctl local up -f volume.yaml` starts one");
+            ExitCode.NotRunning, $"no control loop runs for {layout.Root}. Start one with `coloctl local up -f volume.yaml`");
 }

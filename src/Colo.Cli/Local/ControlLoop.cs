@@ -118,7 +118,7 @@ public sealed class ControlLoop : IDisposable
     private VolumeLoop? Find(string? name, out string fault)
     {
         string known = string.Join(", ", loops.Keys);
-        fault = name is null ? $"which volume? There are: {known}" : $"no volume '{name}'; there are: {known}";
+        fault = name is null ? $"which volume? There are: {known}" : $"no volume '{name}'. There are: {known}";
         return name is null
             ? loops.Count == 1 ? loops.Values.Single() : null
             : loops.GetValueOrDefault(name);
@@ -142,7 +142,7 @@ public sealed class ControlLoop : IDisposable
         {
             if (process.Pid is null)
             {
-                log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} has exited; restarting it");
+                log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} has exited. Restarting it");
                 process.Start(AgentBinary.Find(), state);
             }
         }

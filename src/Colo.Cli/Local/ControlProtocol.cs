@@ -7,7 +7,7 @@ namespace Colo.Cli.Local;
 
 /// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
 /// <param name="Verb">status, checkpoint, failover, switchover, resync or verify.</param>
-/// <param name="Volume">Its name; null: all (status) or the only one.</param>
+/// <param name="Volume">The volume's name. Null means all volumes for status, and otherwise the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
     public string? To { get; init; }

@@ -81,7 +81,7 @@ public sealed class LocalLayout
             if (PrivateDirectory.Require(directory).HasFlag(UnixFileMode.OtherWrite))
             {
                 // A shared directory such as /tmp may contain another user's files.
-                throw new UnsafeDirectoryException($"{directory} is shared by all users; choose a directory of your own");
+                throw new UnsafeDirectoryException($"{directory} is shared by all users. Choose a directory of your own");
             }
         }
     }

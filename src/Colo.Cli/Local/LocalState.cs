@@ -59,7 +59,7 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 
     public static LocalState LoadRequired(LocalLayout layout) =>
         Load(layout) ?? throw new CommandException(
-            ExitCode.NotRunning, $"nothing is set up in {layout.Root}; `coloctl local up -f volume.yaml` does that");
+            ExitCode.NotRunning, $"nothing is set up in {layout.Root}. Run `coloctl local up -f volume.yaml`");
 
     public void Save(LocalLayout layout)
     {

@@ -96,7 +96,7 @@ public static class StatusView
 
         if (volume.Metadata.DeletionTimestamp is { } deletion)
         {
-            Pair(grid, "Deletion", $"requested {Age.Ago(now - deletion)}; waits for {string.Join(", ", volume.Metadata.Finalizers ?? [])}");
+            Pair(grid, "Deletion", $"requested {Age.Ago(now - deletion)}. Waits for {string.Join(", ", volume.Metadata.Finalizers ?? [])}");
         }
 
         return grid;

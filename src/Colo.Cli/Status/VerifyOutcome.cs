@@ -16,7 +16,7 @@ internal static class VerifyOutcome
                 CultureInfo.InvariantCulture, $"{verify.Percent:0} % compared{(different.Length > 0 ? ", " : "")}{different}"),
             VerifyState.Completed => different.Length > 0 ? $"{different} and were copied from the primary" : "both copies are equal",
             _ => $"{verify.State} at {verify.Percent.ToString("0", CultureInfo.InvariantCulture)} %: "
-                + $"{verify.Message}{(different.Length > 0 ? "; " : "")}{different}",
+                + $"{verify.Message}{(different.Length > 0 ? ". " : "")}{different}",
         };
     }
 

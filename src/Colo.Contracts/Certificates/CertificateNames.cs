@@ -11,10 +11,10 @@ public static class CertificateNames
 {
     public const string Operator = "colo-operator";
 
-    /// <summary>An agent; its subject is its node.</summary>
+    /// <summary>An agent. Its subject is its node.</summary>
     public const string Agent = "colo-agent";
 
-    /// <summary>A guest over TCP; its subject is NAME.NAMESPACE of its volume.</summary>
+    /// <summary>A guest over TCP. Its subject is NAME.NAMESPACE of its volume.</summary>
     public const string Guest = "colo-guest";
 
     public const string Any = "*";

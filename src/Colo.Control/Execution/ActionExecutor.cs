@@ -104,7 +104,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         VolumeRecord? current = await store.ReadAsync(token);
         if (current is null || current != expected)
         {
-            return ActionOutcome.Failure("the record has changed; retrying");
+            return ActionOutcome.Failure("the record has changed. Retrying");
         }
 
         RecordChange change = await store.TryReplaceAsync(current, WithId(replace.Next, seen), token);
@@ -118,7 +118,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             : change.Done
             ? ActionOutcome.Success(
                 $"record: term {replace.Next.Term}, primary {replace.Next.Primary} ({replace.Reason})") with { Written = change.Current }
-            : ActionOutcome.Failure("the record has changed; retrying");
+            : ActionOutcome.Failure("the record has changed. Retrying");
     }
 
     /// <summary>An older version may have dropped the ID from the record. The replicas still store it and reject another one.</summary>
@@ -225,8 +225,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         CheckpointReply reply =
             await Client(action.Node).CheckpointAsync(new CheckpointRequest { Volume = Ref(action.Term) }, Options(token));
         return ActionOutcome.Success(
-            $"checkpoint {reply.Sequence} ({action.Reason}); "
-            + $"writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
+            $"checkpoint {reply.Sequence} ({action.Reason}). "
+            + $"Writes paused for {(reply.Pause?.ToTimeSpan() ?? TimeSpan.Zero).TotalMilliseconds:0.0} ms");
     }
 
     private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, CancellationToken token)

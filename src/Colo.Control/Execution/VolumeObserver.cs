@@ -71,8 +71,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         string[] unheard = [.. claimed.Except(observed.Select(s => s.Node), StringComparer.Ordinal)];
         if (unheard.Length > 0 && fault is null && current is null && nodes.Count == 0 && NewestRecord is null)
         {
-            fault = $"there is none, and {string.Join(", ", unheard)} reports a copy of the volume; "
-                + "an administrator must decide whether to trust that copy";
+            fault = $"there is none, and {string.Join(", ", unheard)} reports a copy of the volume. "
+                + "An administrator must decide whether to trust that copy";
         }
         else if (unheard.Length > 0 && fault is null && poll && IsInDoubt(current, observed))
         {

@@ -150,7 +150,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     }
 
     private string Message(VolumePlan plan) =>
-        lastFailure is null ? plan.Message : $"{plan.Message}; the last attempt failed: {lastFailure}";
+        lastFailure is null ? plan.Message : $"{plan.Message}. The last attempt failed: {lastFailure}";
 
     private async Task<VolumeOutcome> ChangeConsumersAsync(
         ReconcileRequest request, ReconcileDecision decision, VolumeAction.ReplaceRecord change, CancellationToken token)

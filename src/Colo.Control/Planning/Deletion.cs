@@ -57,6 +57,6 @@ internal static class Deletion
         string waiting = progress.Waiting.Any() ? $"{string.Join(", ", progress.Waiting)} still holds a replica"
             : actions > 0 ? "being deleted"
             : "nothing is left";
-        return progress.GivenUp.Any() ? $"{waiting}; skipped {string.Join(", ", progress.GivenUp)}, whose files are not deleted" : waiting;
+        return progress.GivenUp.Any() ? $"{waiting}. Skipped {string.Join(", ", progress.GivenUp)}, whose files are not deleted" : waiting;
     }
 }

@@ -102,7 +102,7 @@ public static class FailureDetector
             return new(PrimaryHealth.Suspect, needed - primary.SilentFor,
                 stillConnected
                     ? $"{silence}, but is still connected to {survivor!.Node}"
-                    : $"{silence}; it counts as lost after {needed.TotalSeconds:0.#} s");
+                    : $"{silence}. It counts as lost after {needed.TotalSeconds:0.#} s");
         }
 
         return new(PrimaryHealth.Dead, default, survivor switch

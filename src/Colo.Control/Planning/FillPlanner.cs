@@ -53,7 +53,7 @@ internal static class FillPlanner
         {
             Fill = status,
             Phase = plan.Phase is VolumePhase.Protected or VolumePhase.Syncing ? VolumePhase.Provisioning : plan.Phase,
-            Message = plan.IsInSync ? Describe(status) : $"{plan.Message}; {Describe(status)}",
+            Message = plan.IsInSync ? Describe(status) : $"{plan.Message}, and {Describe(status)}",
         };
     }
 

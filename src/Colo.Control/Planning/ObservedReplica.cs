@@ -30,20 +30,20 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long Term { get; init; }
 
-    /// <summary>The highest term that the replica has seen; 0: not reported.</summary>
+    /// <summary>The highest term that the replica has seen, or 0 if not reported.</summary>
     public long HighestTerm { get; init; }
 
     public string RecordId { get; init; } = "";
 
     public long RecordRevision { get; init; }
 
-    /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it; null: unknown.</summary>
+    /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it. Null if unknown.</summary>
     public SecondaryState? RecordedSecondary { get; init; }
 
     /// <summary>Primary: the link to its secondary is up. Secondary: a primary is connected.</summary>
     public bool Connected { get; init; }
 
-    /// <summary>Primary: the node that it replicates to, or last did; null: unknown, or none.</summary>
+    /// <summary>Primary: the node that it replicates to, or last did. Null if unknown or none.</summary>
     public string? PeerNode { get; init; }
 
     /// <summary>Primary: the address that it connects to. Secondary: the address that it listens on. Empty: unknown.</summary>
@@ -106,7 +106,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it rejects writes of a secondary VM. Null if unknown.</summary>
     public bool? IsVmDiskReadOnly { get; init; }
 
-    /// <summary>Secondary: it has a checkpoint that a failover can go back to; null: an older agent does not report it.</summary>
+    /// <summary>Secondary: it has a checkpoint that a failover can go back to. Null if the agent is too old to report it.</summary>
     public bool? HoldsCheckpoint { get; init; }
 
     /// <summary>Secondary: it is complete, but a failover can recover only its latest write.</summary>

@@ -22,7 +22,7 @@ public static class Placement
             ? placement.SecondaryNode
             : nodes.FirstOrDefault(n => n != primary);
         return primary is null || secondary is null || primary == secondary
-            ? throw new PlacementException($"two different nodes are needed; there are: {string.Join(", ", nodes)}")
+            ? throw new PlacementException($"two different nodes are needed. There are: {string.Join(", ", nodes)}")
             : (primary, secondary);
     }
 
@@ -129,14 +129,14 @@ public static class Placement
 
     private static string Text(string needed, ReplicatedVolumeSpec spec, NodeFilter filter, IReadOnlyList<NodeFacts> usable, int count)
     {
-        string text = $"{needed}; {filter.Count} of {count} nodes cannot be used";
+        string text = $"{needed}. {filter.Count} of {count} nodes cannot be used";
         string same = usable.Count switch
         {
             0 => "",
-            1 => $"; only {usable[0].Name} is left",
+            1 => $". Only {usable[0].Name} is left",
 
             // Omit the value. A user who may create volumes is often not allowed to read the labels of nodes.
-            _ => $"; {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same "
+            _ => $". {string.Join(", ", usable.Select(n => n.Name).Order(StringComparer.Ordinal))} have the same "
                 + spec.Placement.TopologyKey,
         };
         return text + (filter.Count > 0 ? $": {filter}" : "") + same;

@@ -93,15 +93,15 @@ internal static class RecordRecovery
         if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone))
             && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
-            return Search(input, $"{reason}; waiting for {string.Join(", ", silent)}, which may hold the newest copy");
+            return Search(input, $"{reason}. Waiting for {string.Join(", ", silent)}, which may hold the newest copy");
         }
 
         if (primaries is not [var primary])
         {
-            string found = replicas.Length == 0 ? "no node reports a replica; check that the pools are mounted"
-                : $"no single node is the primary of term {term}; replicas: "
+            string found = replicas.Length == 0 ? "No node reports a replica. Check that the pools are mounted"
+                : $"No single node is the primary of term {term}. Replicas: "
                     + string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"));
-            return Search(input, $"{reason}; {found}");
+            return Search(input, $"{reason}. {found}");
         }
 
         if (!ReportTrust.MayBePrimary(input, primary.Node) || (secondary is not null && !ReportTrust.MayBeNamed(input, secondary.Node)))
@@ -233,7 +233,7 @@ internal static class RecordRecovery
         if (ConsumerPlanner.AwaitedCheck(input, recovered) is { } awaited)
         {
             // A running consumer stops for good if it reads a record that does not name it.
-            return Wait(input, $"{reason}; {awaited}") with { Consumers = recovered };
+            return Wait(input, $"{reason}. The rebuild waits: {awaited}") with { Consumers = recovered };
         }
 
         long newest = recovered.Consumers.Select(c => c.Token).Append(NewestRevision(input)).Max();
@@ -251,7 +251,7 @@ internal static class RecordRecovery
         VolumeAction write = input.Record is { } record
             ? new VolumeAction.ReplaceRecord(record, next, reason)
             : new VolumeAction.CreateRecord(next);
-        return Wait(input, $"{reason}; it is rebuilt: primary {next.Primary}, secondary {next.Secondary} ({next.SecondaryState})") with
+        return Wait(input, $"{reason}. It is rebuilt: primary {next.Primary}, secondary {next.Secondary} ({next.SecondaryState})") with
         {
             Actions = [write],
         };

@@ -166,7 +166,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             ? this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = target }
             : WithRebuild(input, record) with
             {
-                ReplacementRefusal = $"; {reason}, and no other node fits: {refusal}",
+                ReplacementRefusal = $". The secondary cannot be replaced ({reason}), because no other node fits: {refusal}",
                 ReplacementReason = reason,
             };
     }

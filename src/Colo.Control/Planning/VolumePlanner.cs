@@ -24,7 +24,7 @@ public static class VolumePlanner
             Consumers = plan.State == VolumeState.RecordLost
                 ? new() { PodsToCheck = [.. plan.Consumers.PodsToCheck.Union(consumers.PodsToCheck)] }
                 : consumers,
-            Message = input.Intent.Delete ? $"{plan.Message}; the deletion waits until no pod on {users} uses the volume" : plan.Message,
+            Message = input.Intent.Delete ? $"{plan.Message}. The deletion waits until no pod on {users} uses the volume" : plan.Message,
         };
     }
 
@@ -42,7 +42,7 @@ public static class VolumePlanner
         return plan.Consent is not null ? plan : plan with
         {
             Consent = consent,
-            Message = $"{plan.Message}; {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
+            Message = $"{plan.Message}. {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
                 + ReportTrust.Advice(input, consent),
         };
     }
@@ -99,12 +99,12 @@ public static class VolumePlanner
             VolumeState.PrimaryWaiting => Wait(state, $"{primary.Node} is waiting for access to the volume's record", BusyRecheck),
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
             VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
-            VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}; the secondary moves to {diagnosis.ReplacementNode}",
+            VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding =>
                 Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
-                $"{SecondaryLostReason(record, primary, secondary)}; it may have lost writes, so it is no longer in sync",
+                $"{SecondaryLostReason(record, primary, secondary)}. It may have lost writes, so it is no longer in sync",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
             // Only the calls to its agent fail. The recovery point must not age meanwhile.
             VolumeState.SecondaryLost when primary.Connected && record.SecondaryState == SecondaryState.InSync
@@ -267,7 +267,7 @@ public static class VolumePlanner
         bool byRequest = asked is { Verdict: FailoverVerdict.Allowed };
         ObservedReplica successor = (byRequest ? asked!.Successor : null) ?? secondary!;
         RecoveryPoint point = byRequest ? asked!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
-        string reason = byRequest ? $"failover requested; {asked!.Reason}" : $"{diagnosis.Verdict.Reason}; {successor.Node} is in sync";
+        string reason = byRequest ? $"failover requested: {asked!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
         return Act(
             VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
         {
@@ -284,7 +284,7 @@ public static class VolumePlanner
     /// </summary>
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
-        string reason = $"{diagnosis.Verdict.Reason}; no failover: "
+        string reason = $"{diagnosis.Verdict.Reason}. No failover: "
             + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand)
                 .Reason;
         if (MayResyncFromFailingPool(input.Record!, diagnosis.Primary, diagnosis.Secondary))
@@ -432,13 +432,13 @@ public static class VolumePlanner
         null => $"{primary.Node} is degraded: there is no secondary",
         { State: ReplicaState.Faulted, Answers: true } => $"{secondary.Node}'s replica is faulted: {secondary.Error}",
         { PoolFailingFor: not null, Answers: true } => $"the pool of {secondary.Node} fails its probe ({secondary.PoolFault})",
-        _ => $"{secondary.Silence}; its copy is {record.SecondaryState} in the record",
+        _ => $"{secondary.Silence}. Its copy is {record.SecondaryState} in the record",
     };
 
     private static string Percent(ObservedReplica primary) => primary.ResyncRatio is { } ratio ? $" ({ratio * 100:0} %)" : "";
 
     private static string Refusal(ObservedReplica primary) =>
-        primary.AttachFailure.Length > 0 ? $"; last error: {primary.AttachFailure}" : "";
+        primary.AttachFailure.Length > 0 ? $". Last error: {primary.AttachFailure}" : "";
 
     private static string Obstacle(ObservedReplica primary) => primary.ResyncObstacle.Length > 0 ? $". {primary.ResyncObstacle}" : "";
 

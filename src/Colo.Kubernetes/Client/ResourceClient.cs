@@ -83,7 +83,7 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     public Task<Resource<T>> MergePatchAsync(ObjectKey key, JsonNode patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/merge-patch+json"), token);
 
-    /// <summary>RFC 6902; a failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
+    /// <summary>RFC 6902. A failed test is <see cref="ApiErrorKind.Invalid"/>.</summary>
     public Task<Resource<T>> JsonPatchAsync(ObjectKey key, JsonArray patch, string? subresource, CancellationToken token) =>
         SendAsync(HttpMethod.Patch, Type.ObjectPath(key, subresource), Json(patch, "application/json-patch+json"), token);
 

@@ -1,6 +1,6 @@
 namespace Colo.Kubernetes;
 
-/// <summary>The objects of an informer. One writer, any readers; each method is atomic.</summary>
+/// <summary>The objects of an informer. It has one writer and any number of readers. Each method is atomic.</summary>
 internal sealed class ResourceCache<T>
 {
     private readonly Lock guard = new();

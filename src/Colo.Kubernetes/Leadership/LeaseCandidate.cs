@@ -20,7 +20,7 @@ internal sealed class LeaseCandidate(IKubernetes client, LeaderElectionOptions o
         new(client, ResourceTypes.Leases, time) { RequestTimeout = options.RenewDeadline / 2 };
     private readonly ObjectKey key = new(options.Namespace, options.Name);
 
-    /// <summary>The Lease as last seen; null: there is none.</summary>
+    /// <summary>The Lease as last seen, or null if there is none.</summary>
     private Resource<V1Lease>? seen;
 
     private long seenSince = time.GetTimestamp();

@@ -29,7 +29,7 @@ internal sealed class EventKey : IEquatable<EventKey>
 
     public ObjectKey About => new(Involved.NamespaceProperty ?? string.Empty, Involved.Name);
 
-    /// <summary>Events live in their object's namespace; those about cluster-wide objects in default.</summary>
+    /// <summary>Events live in their object's namespace. Events of cluster-wide objects live in "default".</summary>
     public string Namespace => string.IsNullOrEmpty(Involved.NamespaceProperty) ? "default" : Involved.NamespaceProperty;
 
     public static EventKey Of(V1ObjectReference about, EventType type, string reason, string message, DateTimeOffset at) =>

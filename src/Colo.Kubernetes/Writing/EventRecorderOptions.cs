@@ -18,6 +18,6 @@ public sealed record EventRecorderOptions
 
     public TimeSpan RefillInterval { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>Events that wait to be sent; the oldest are dropped.</summary>
+    /// <summary>Events that wait to be sent. The oldest are dropped.</summary>
     public int QueueLength { get; init; } = 1024;
 }

@@ -47,7 +47,7 @@ public readonly record struct LoopDevice(int Number)
     /// <param name="file">May be closed afterwards.</param>
     /// <param name="blockBytes">The logical block size: a power of two from 512 to the page size.</param>
     /// <param name="maxDirtyBytes">How much written data of this device may wait in the page cache. Linux before 6.2 knows only a share
-    /// of all dirty pages; the device then gets the smallest.</param>
+    /// of all dirty pages. The device then gets the smallest.</param>
     /// <returns>False: another process uses the device.</returns>
     /// <exception cref="IOException">Also if /sys is read-only.</exception>
     public unsafe bool TryAttach(SafeFileHandle file, int blockBytes, long maxDirtyBytes)

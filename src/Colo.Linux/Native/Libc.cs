@@ -26,7 +26,7 @@ internal static unsafe partial class Libc
     [LibraryImport(Library, EntryPoint = "chmod", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Chmod(string path, uint mode);
 
-    /// <summary>Returns the former mask; it cannot fail.</summary>
+    /// <summary>Returns the former mask. It cannot fail.</summary>
     [LibraryImport(Library, EntryPoint = "umask")]
     public static partial uint Umask(uint mask);
 

@@ -29,7 +29,7 @@ internal struct FileLock
     public int Pid;
 }
 
-/// <summary>struct statx (linux/stat.h): the fields that are read here; the same on every architecture.</summary>
+/// <summary>struct statx (linux/stat.h): the fields that are read here. They are the same on every architecture.</summary>
 [StructLayout(LayoutKind.Explicit, Size = 256)]
 internal struct StatxBuffer
 {

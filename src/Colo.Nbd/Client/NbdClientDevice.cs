@@ -10,7 +10,7 @@ namespace Colo.Nbd.Client;
 /// </remarks>
 public sealed class NbdClientDevice : IBlockDevice
 {
-    /// <summary>Without extended headers a length is 32 bits; a power of two keeps every piece aligned.</summary>
+    /// <summary>Without extended headers a length is 32 bits. A power of two keeps every piece aligned.</summary>
     private const long MaxCompactLengthBytes = 1L << 30;
 
     private const int MaxPiecesAtOnce = 256;
@@ -38,7 +38,7 @@ public sealed class NbdClientDevice : IBlockDevice
             PreferredBlockBytes: (int)Math.Max(minimum, Math.Min(export.PreferredBlockBytes, (uint)maxPayloadBytes)));
     }
 
-    /// <summary>Raised on the connection's thread, in order; a handler must not block.</summary>
+    /// <summary>Raised on the connection's thread, in order. A handler must not block.</summary>
     public event EventHandler<NbdClientStateChange>? StateChanged
     {
         add => loop.StateChanged += value;

@@ -13,7 +13,7 @@ public sealed record NbdExportInfo
 
     public string? Description { get; init; }
 
-    /// <summary>Power of two; 1 if the server announced no constraint (proto.md, "Block size constraints").</summary>
+    /// <summary>A power of two, or 1 if the server announced no constraint (proto.md, "Block size constraints").</summary>
     public uint MinimumBlockBytes { get; init; } = 1;
 
     public uint PreferredBlockBytes { get; init; } = 4096;

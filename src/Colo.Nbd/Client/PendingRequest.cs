@@ -26,7 +26,7 @@ internal sealed class PendingRequest(RequestPool pool) : IValueTaskSource<BlockS
 
     public NbdCommandFlags Flags { get; private set; }
 
-    /// <summary>Bytes; a checkpoint carries its epoch here.</summary>
+    /// <summary>In bytes. A checkpoint carries its epoch here.</summary>
     public long Offset { get; private set; }
 
     public long Length { get; private set; }

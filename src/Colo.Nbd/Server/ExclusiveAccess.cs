@@ -4,7 +4,7 @@ namespace Colo.Nbd.Server;
 
 /// <summary>
 /// Lets only the newest connection use a device. A connection that takes over first closes the older ones and waits until the device has
-/// completed their last request. The kernel may deliver data of an abandoned connection minutes later; after a takeover none of it has an
+/// completed their last request. The kernel may deliver data of an abandoned connection minutes later. After a takeover none of it has an
 /// effect.
 /// </summary>
 /// <remarks>Shared by all exports of one device (<see cref="NbdExport.Access"/>).</remarks>

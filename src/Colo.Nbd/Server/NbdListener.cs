@@ -17,7 +17,7 @@ public abstract record NbdListener
         public Action<string>? Bound { get; init; }
     }
 
-    /// <summary>TCP; port 0 lets the kernel choose (see <see cref="NbdServer.Endpoints"/>).</summary>
+    /// <summary>TCP. Port 0 lets the kernel choose (see <see cref="NbdServer.Endpoints"/>).</summary>
     public sealed record Tcp(IPEndPoint EndPoint) : NbdListener;
 }
 

@@ -43,7 +43,7 @@ internal static partial class NbdServerLog
     [LoggerMessage(2021, LogLevel.Information, "NBD connection {Id} from {Peer} to export '{Export}' ended: {Reason}" + Suppressed)]
     public static partial void TransmissionEnded(ILogger logger, long id, NbdPeer peer, string export, string reason, long unlogged);
 
-    [LoggerMessage(2022, LogLevel.Error, "Device of export '{Export}' threw on {Command} at {OffsetBytes}; answered EIO")]
+    [LoggerMessage(2022, LogLevel.Error, "Device of export '{Export}' threw on {Command} at {OffsetBytes}. Answered EIO")]
     public static partial void DeviceThrew(ILogger logger, string export, NbdCommand command, long offsetBytes, Exception exception);
 
     [LoggerMessage(2023, LogLevel.Critical, "NBD connection {Id} from {Peer} failed with an internal error")]

@@ -64,7 +64,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         }
     }
 
-    /// <summary>Queues the first <paramref name="lengthBytes"/> of a reservation; the holder must not touch it any more.</summary>
+    /// <summary>Queues the first <paramref name="lengthBytes"/> of a reservation. The holder must not touch it any more.</summary>
     public void Commit(ReplyReservation reservation, int lengthBytes)
     {
         lock (gate)

@@ -11,7 +11,7 @@ public static class NbdLimits
     /// <summary>An option has two strings and a few numbers. A longer one is rejected with ERR_TOO_BIG.</summary>
     public const int MaxOptionBytes = 64 << 10;
 
-    /// <summary>Options in one handshake; qemu and libnbd need fewer than twenty.</summary>
+    /// <summary>Options in one handshake. QEMU and libnbd need fewer than twenty.</summary>
     public const int MaxOptions = 256;
 
     /// <summary>8 KiB of descriptors per reply. A client continues from the end of the reply.</summary>

@@ -30,7 +30,7 @@ public enum NbdOption : uint
     ExtendedHeaders = 11,
 }
 
-/// <summary>NBD_REP_*: the server's answers; the upper bit marks an error.</summary>
+/// <summary>NBD_REP_*: the server's answers. The upper bit marks an error.</summary>
 public enum NbdOptionReply : uint
 {
     Ack = 1,
@@ -76,7 +76,7 @@ public enum NbdCommand : ushort
     ColoCheckpoint = 0xC010,
 }
 
-/// <summary>NBD_REPLY_TYPE_*: kinds of structured reply chunks; the upper bit marks an error.</summary>
+/// <summary>NBD_REPLY_TYPE_*: kinds of structured reply chunks. The upper bit marks an error.</summary>
 public enum NbdReplyType : ushort
 {
     None = 0,

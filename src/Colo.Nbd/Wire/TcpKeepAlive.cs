@@ -11,7 +11,7 @@ internal static class TcpKeepAlive
     /// <summary>TCP_USER_TIMEOUT of tcp(7): how long sent data may stay unacknowledged. .NET has no name for it.</summary>
     private const int UserTimeout = 18;
 
-    /// <summary>Sends a probe each second. The kernel checks the limit when a probe is due; half a second less makes sure that it acts at
+    /// <summary>Sends a probe each second. The kernel checks the limit when a probe is due. Half a second less makes sure that it acts at
     /// the end of <paramref name="silence"/> and not a second later.</summary>
     public static void Limit(Socket socket, TimeSpan silence)
     {

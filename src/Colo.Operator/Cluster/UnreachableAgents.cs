@@ -30,9 +30,9 @@ internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time,
             + (faults.Length > MaxNames ? $"; and {faults.Length - MaxNames} more" : "");
         return status with
         {
-            Message = $"{status.Message}; {text}",
+            Message = $"{status.Message}. {text}",
             Conditions = [.. status.Conditions.Select(c => c is { Type: ConditionType.Ready or ConditionType.Protected, Status: not "True" }
-                ? c with { Reason = Reason, Message = $"{c.Message}; {text}" }
+                ? c with { Reason = Reason, Message = $"{c.Message}. {text}" }
                 : c)],
         };
     }

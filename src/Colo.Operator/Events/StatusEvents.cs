@@ -162,8 +162,8 @@ public static class StatusEvents
         {
             yield return new(
                 EventReason.CopiesDiffered,
-                $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}; "
-                + $"these blocks are copied from {now.CurrentPrimary}",
+                $"the second copy differed from the primary's in {verify.DifferentBytes.ToDisplayString()}{(hasEnded ? "" : " so far")}. "
+                + $"These blocks are copied from {now.CurrentPrimary}",
                 IsWarning: true);
         }
 

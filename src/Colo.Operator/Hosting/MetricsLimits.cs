@@ -11,7 +11,7 @@ internal static class MetricsLimits
     /// <summary>Enough for two Prometheus servers and the kubelet's probes.</summary>
     private const int Connections = 64;
 
-    /// <summary>From a request's first byte to the end of its headers; a scraper sends them at once.</summary>
+    /// <summary>From a request's first byte to the end of its headers. A scraper sends them at once.</summary>
     private static readonly TimeSpan RequestHeaders = TimeSpan.FromSeconds(5);
 
     /// <summary>Short, because idle connections count toward the limit. The kubelet and Prometheus reconnect.</summary>

@@ -20,7 +20,7 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("IP:PORT", "listen address for /metrics, /healthz and /readyz (plain HTTP)")]
     public IPEndPoint MetricsListen { get; init; } = new(IPAddress.Any, 8080);
 
-    [Option("true|false", "use leader election; disable it only if there is never a second operator")]
+    [Option("true|false", "use leader election. Disable it only if there is never a second operator")]
     public bool LeaderElect { get; init; } = true;
 
     /// <summary>Short, because one node failure may stop both the operator and a primary.</summary>
@@ -43,7 +43,7 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("TIME", "how long a deletion waits for a node that does not answer", Most = "720h")]
     public TimeSpan DeletionGrace { get; init; } = TimeSpan.FromMinutes(5);
 
-    [Option("true|false", "also serve disks over TCP; all agents then need --guest-listen")]
+    [Option("true|false", "also serve disks over TCP. All agents then need --guest-listen")]
     public bool GuestTcp { get; init; }
 
     [Option("URI", "address of a Service in front of all agents, as nbds://HOST:PORT, for status.endpoint.tcp. Needs --guest-nodes all")]

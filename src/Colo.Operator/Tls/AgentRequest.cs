@@ -32,7 +32,7 @@ internal sealed class AgentRequest
     {
         if (spec.Username != account)
         {
-            return (null, $"it was requested by {spec.Username}; certificates of agents are for {account}");
+            return (null, $"it was requested by {spec.Username}. Certificates of agents are for {account}");
         }
 
         if (PodOf(spec) is not { } pod || Single(spec, PodUid) is not { } uid)

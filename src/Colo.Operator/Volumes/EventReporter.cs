@@ -82,8 +82,8 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             events.Send(session.Volume, new(
                 EventReason.RolledBack,
                 $"{record.Secondary} had changed up to {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} without replication "
-                + $"before term {record.Term}; "
-                + $"these blocks are overwritten with those of {record.Primary}",
+                + $"before term {record.Term}. "
+                + $"These blocks are overwritten with those of {record.Primary}",
                 IsWarning: true));
         }
     }
@@ -140,7 +140,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             {
                 events.Send(session.Volume, new(
                     EventReason.StaleReplicaRefused,
-                    $"{node} still holds a replica of an earlier volume of this name (uid {other.Uid}); it is not used or deleted",
+                    $"{node} still holds a replica of an earlier volume of this name (uid {other.Uid}). It is not used or deleted",
                     IsWarning: true));
             }
         }

@@ -15,7 +15,7 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
 {
     private readonly FinalizerPatcher<ReplicatedVolume> patcher = new(api, ResourceVolumes.Type, time);
 
-    /// <returns>False: the object is gone or being deleted; no side effect may follow.</returns>
+    /// <returns>False if the object is gone or being deleted. No side effect may follow.</returns>
     public async Task<bool> EnsureAsync(VolumeSession session, IEnumerable<string> nodes, CancellationToken token)
     {
         foreach (string finalizer in nodes.Select(VolumeFinalizers.OfNode).Prepend(VolumeFinalizers.Operator))

@@ -76,7 +76,7 @@ public static class LineageComparison
         if (IsSinceBase(primary, secondary.Base))
         {
             return secondary.Term < primary.Term
-                ? new(LineageVerdict.FromBitmap, $"both diverged from generation {secondary.Base}; the secondary is rolled back")
+                ? new(LineageVerdict.FromBitmap, $"both diverged from generation {secondary.Base}. The secondary is rolled back")
                 : Unrelated($"both diverged from generation {secondary.Base} under term {secondary.Term}, but a term has only one primary");
         }
 
@@ -89,7 +89,7 @@ public static class LineageComparison
     private static LineageDecision Older(LineageRecord primary, LineageRecord secondary, string why) => secondary.Term < primary.Term
         || IsKnown(primary, secondary.Current) || IsKnown(primary, secondary.Target)
         ? new(LineageVerdict.Full, why)
-        : Unrelated($"the secondary's generation {secondary.Current} of term {secondary.Term} is not known here; {why}");
+        : Unrelated($"the secondary's generation {secondary.Current} of term {secondary.Term} is not known here ({why})");
 
     private static LineageDecision Unknown(LineageRecord primary, LineageRecord secondary) => Unrelated(
         $"the secondary's generation {secondary.Current} has nothing in common with this primary's {primary.Current}");

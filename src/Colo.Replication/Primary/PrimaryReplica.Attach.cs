@@ -146,7 +146,7 @@ public sealed partial class PrimaryReplica
                     return;
                 case ServeState.Replicating:
                     throw new ReplicationException(
-                        ReplicationFault.WrongState, "a secondary is already attached; detach it first");
+                        ReplicationFault.WrongState, "a secondary is already attached. Detach it first");
                 case ServeState.Fenced or ServeState.Closed:
                     throw new ReplicationException(ReplicationFault.Superseded, serve.Reason);
             }

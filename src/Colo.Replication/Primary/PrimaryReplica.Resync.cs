@@ -56,7 +56,7 @@ public sealed partial class PrimaryReplica
     {
         if (lineage is null || peer is null)
         {
-            throw Refused($"{(lineage is null ? options.Node : link.PeerNode)} tracks no generations; set the resync mode to None or Full");
+            throw Refused($"{(lineage is null ? options.Node : link.PeerNode)} tracks no generations. Set the resync mode to None or Full");
         }
 
         LineageRecord own = lineage.Record;

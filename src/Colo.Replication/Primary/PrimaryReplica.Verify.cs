@@ -81,7 +81,7 @@ public sealed partial class PrimaryReplica
             {
                 run.End(
                     VerifyState.NotSupported,
-                    $"{run.Secondary.Link.PeerNode} offers no checksums of its disk; it is not an agent, or an older one");
+                    $"{run.Secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent, or an older one");
             }
             else if (run.FirstLost is { } lost)
             {

@@ -30,7 +30,7 @@ internal sealed class Quorum(IBlockDevice local, IQuorumOwner owner, TimeProvide
     {
         if (Interlocked.CompareExchange(ref remote, child, null) is not null)
         {
-            throw new ReplicationException(ReplicationFault.WrongState, "a secondary is already attached; detach it first");
+            throw new ReplicationException(ReplicationFault.WrongState, "a secondary is already attached. Detach it first");
         }
     }
 

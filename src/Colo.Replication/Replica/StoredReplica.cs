@@ -26,7 +26,7 @@ public sealed record StoredReplica
     /// <remarks>The file of an older agent lacks it. The JSON reader then sets null, not the initial value.</remarks>
     public string RecordId { get; init => field = value ?? ""; } = "";
 
-    /// <summary>The highest revision of the record that this replica has seen; never falls.</summary>
+    /// <summary>The highest revision of the record that this replica has seen. It never falls.</summary>
     public long RecordRevision { get; init; }
 
     /// <summary>The record says, or may say, that a guest has written here.</summary>

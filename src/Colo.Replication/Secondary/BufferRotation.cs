@@ -130,7 +130,7 @@ internal sealed class BufferRotation(IEpochStore store, long lengthBytes, ErrorL
         prepared = Task.Run(() => PrepareAsync(epoch, dropped));
     }
 
-    /// <summary>Closes what is open; the files stay for the next process to adopt or remove.</summary>
+    /// <summary>Closes what is open. The files stay for the next process to adopt or remove.</summary>
     public async ValueTask DisposeAsync(CheckpointBuffers? inUse)
     {
         isClosed = true;

@@ -65,6 +65,6 @@ public interface IEpochStore
     /// <exception cref="FileNotFoundException">The pair that the record names is gone. Nothing was stored.</exception>
     ValueTask CommitAsync(EpochRecord record);
 
-    /// <summary>Closes a pair and removes its files; called when no request uses it any more.</summary>
+    /// <summary>Closes a pair and removes its files. It is called when no request uses it any more.</summary>
     ValueTask DiscardAsync(EpochOverlays pair);
 }

@@ -5,7 +5,7 @@ public sealed partial class SecondaryReplica
     /// <summary>Serializes the writes of the epoch record by requests. Every other writer has drained the gate.</summary>
     private readonly SemaphoreSlim recording = new(1);
 
-    /// <summary>The open epoch; 0 before the first start.</summary>
+    /// <summary>The open epoch, or 0 before the first start.</summary>
     public long Epoch { get; private set; }
 
     /// <summary>
@@ -90,7 +90,7 @@ public sealed partial class SecondaryReplica
         {
             throw new ReplicationException(
                 ReplicationFault.CheckpointFailed,
-                $"epoch {Epoch} cannot be closed: one of its writes was not applied; {failure}",
+                $"epoch {Epoch} cannot be closed: one of its writes was not applied ({failure})",
                 failure);
         }
 

@@ -205,7 +205,7 @@ public sealed partial class SecondaryReplica
             ? "the secondary cannot be promoted while it is being resynced"
                 + (HoldsCheckpoint ? "; LastCheckpoint restores its content from before the resync" : string.Empty)
             : fromBuffers && !HoldsCheckpoint
-                ? "it holds no last checkpoint; only LatestWrite is available"
+                ? "it holds no last checkpoint. Only LatestWrite is available"
             : null;
     }
 

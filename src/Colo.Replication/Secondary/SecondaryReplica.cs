@@ -202,7 +202,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         {
             throw new ReplicationException(
                 ReplicationFault.WrongState,
-                $"this replica ended its replication under {endedUnder}; prepare it in its new role for {term}");
+                $"this replica ended its replication under {endedUnder}. Prepare it in its new role for {term}");
         }
     }
 

@@ -211,7 +211,7 @@ public class FailedFlushTests
 
         RpcException refused = await Should.ThrowAsync<RpcException>(
             async () => await pair.B.Client.PrepareAsync(Request(uid, term, Role.Primary, RecoveryPoint.LastCheckpoint)));
-        refused.Status.Detail.ShouldContain("only LatestWrite is available");
+        refused.Status.Detail.ShouldContain("Only LatestWrite is available");
         await pair.B.Client.PrepareAsync(Request(uid, term, Role.Primary, RecoveryPoint.LatestWrite));
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x11, "0", "64k");
     }

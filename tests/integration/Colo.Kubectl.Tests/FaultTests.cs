@@ -14,7 +14,7 @@ public sealed class FaultTests(ColoCluster cluster)
 
         foreach (string[] command in (string[][])[["status", "bd"], ["checkpoint", "bd"], ["events", "bd"]])
         {
-            ShouldBe(await coloctl.RunAsync(command), 2, $"coloctl: no volume 'bd' in namespace '{coloctl.Namespace}'; there are: db, web");
+            ShouldBe(await coloctl.RunAsync(command), 2, $"coloctl: no volume 'bd' in namespace '{coloctl.Namespace}'. There are: db, web");
         }
     }
 
@@ -26,8 +26,8 @@ public sealed class FaultTests(ColoCluster cluster)
         await cluster.CreateVolumeAsync(there.Namespace, "only-there");
 
         ShouldBe(await here.RunAsync("switchover", "only-there"), 2,
-            $"coloctl: no volume 'only-there' in namespace '{here.Namespace}'; "
-            + $"there is one in namespace {there.Namespace} (-n {there.Namespace})");
+            $"coloctl: no volume 'only-there' in namespace '{here.Namespace}'. "
+            + $"There is one in namespace {there.Namespace} (-n {there.Namespace})");
         (await here.RunAsync("status", "only-there", "-A")).EnsureSuccess().ShouldContain($"{there.Namespace}/only-there");
     }
 
@@ -43,9 +43,9 @@ public sealed class FaultTests(ColoCluster cluster)
 
         ShouldBe(
             await here.RunAsync("status", "twice", "-A"), 2,
-            $"coloctl: there are volumes named 'twice' in the namespaces {names}: choose one with -n");
+            $"coloctl: there are volumes named 'twice' in the namespaces {names}. Choose one with -n");
         ShouldBe(await here.RunAsync("checkpoint", "twice"), 2,
-            $"coloctl: no volume 'twice' in namespace '{here.Namespace}'; it exists in the namespaces {names}: choose one with -n");
+            $"coloctl: no volume 'twice' in namespace '{here.Namespace}'. It exists in the namespaces {names}. Choose one with -n");
         (await here.RunAsync("status", "-A", "-n", "x")).Error.ShouldContain("exclude each other");
     }
 
@@ -82,7 +82,7 @@ public sealed class FaultTests(ColoCluster cluster)
         ShouldBe(await reader.RunAsync("checkpoint", "db"), 1,
             "coloctl: no access: User \"reader\" cannot patch resource \"replicatedvolumes\" in API group \"colo.dev\" in the namespace "
             + $"\"{@namespace}\"");
-        ShouldBe(await reader.RunAsync("status", "bd"), 2, $"coloctl: no volume 'bd' in namespace '{@namespace}'; there are: db");
+        ShouldBe(await reader.RunAsync("status", "bd"), 2, $"coloctl: no volume 'bd' in namespace '{@namespace}'. There are: db");
     }
 
     [Theory]

@@ -59,7 +59,7 @@ public sealed class OwnServerTests
         ToolResult none = await coloctl.RunAsync("checkpoint", "db", "--timeout", "1s");
         none.ExitCode.ShouldBe(4);
         none.Error.ShouldContain(
-            "checkpoint of default/db: no outcome within 1s; no operator runs in this cluster (there is no Lease colo-operator)");
+            "checkpoint of default/db: no outcome within 1s. No operator runs in this cluster (there is no Lease colo-operator)");
         none.Error.ShouldContain("To cancel it: kubectl annotate -n default replicatedvolume db colo.dev/checkpoint-");
 
         await RenewAsync(server, second: 1);

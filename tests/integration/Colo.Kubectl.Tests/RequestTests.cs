@@ -162,7 +162,7 @@ public sealed class RequestTests(ColoCluster cluster)
         ToolResult result = await coloctl.RunAsync("switchover", "db");
 
         result.ExitCode.ShouldBe(1);
-        result.Error.ShouldContain("has no secondary to switch to; name a node with --to");
+        result.Error.ShouldContain("has no secondary to switch to. Name a node with --to");
     }
 
     [Fact]

@@ -30,7 +30,7 @@ public sealed class AgentRequestTests : IDisposable
     [Fact]
     public void Another_account_is_refused() =>
         RefusalOf(Asked("n1.colo-agent") with { User = "system:serviceaccount:vms:colo-operator-agent" }, PodOn("n1"))!
-            .ShouldContain("certificates of agents are for");
+            .ShouldContain("Certificates of agents are for");
 
     [Fact]
     public void A_token_of_no_pod_is_refused() =>

@@ -116,7 +116,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
         await Task.WhenAll(first.KillAsync(), Cluster.Agents[Cluster.Node("a")].KillAsync());
         await LeaderIsAsync(secondIdentity);
-        second.Log.ShouldContain($"{firstIdentity} is gone; taken after", customMessage: "it did not wait for the Lease's end");
+        second.Log.ShouldContain($"{firstIdentity} is gone. Taken after", customMessage: "it did not wait for the Lease's end");
         await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node("b"));
     }
 

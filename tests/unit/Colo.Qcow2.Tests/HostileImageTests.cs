@@ -29,7 +29,7 @@ public class HostileImageTests
         ["disk of 2^64 - 1 bytes"] = (Qcow2Fault.TooLarge, "2^63", b => U64(b, 24, ulong.MaxValue)),
         ["disk beyond the L1 table"] = (Qcow2Fault.InvalidField, "needs", b => U64(b, 24, 1UL << 50)),
         ["encryption"] = (Qcow2Fault.Unsupported, "encrypted", b => U32(b, 32, 1)),
-        ["L1 above 32 MiB"] = (Qcow2Fault.TooLarge, "at most", b => U32(b, 36, uint.MaxValue)),
+        ["L1 above 32 MiB"] = (Qcow2Fault.TooLarge, "At most", b => U32(b, 36, uint.MaxValue)),
         ["L1 too small"] = (Qcow2Fault.InvalidField, "needs", b => U32(b, 36, 0)),
         ["L1 of 32 MiB past the file"] = (Qcow2Fault.OutOfFile, "L1 table", b => U32(b, 36, 1 << 22)),
         ["L1 past the file"] = (Qcow2Fault.OutOfFile, "L1 table", b => U64(b, 40, 1UL << 40)),

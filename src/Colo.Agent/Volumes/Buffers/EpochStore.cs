@@ -220,7 +220,7 @@ public sealed class EpochStore : IBufferStore
         if (cause.Length > 0)
         {
             throw new FileNotFoundException(
-                $"{path} {cause}. Only this agent may change the directory of its buffers; is there a second one?", path);
+                $"{path} {cause}. Only this agent may change the directory of its buffers. Is there a second one?", path);
         }
     }
 

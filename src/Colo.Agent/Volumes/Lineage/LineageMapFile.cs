@@ -234,7 +234,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         long version = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(8));
         if (version != CurrentVersion)
         {
-            throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}; only {CurrentVersion} is supported");
+            throw new StateFileException(StateFileError.UnknownVersion, path, $"has version {version}. Only {CurrentVersion} is supported");
         }
 
         long of = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
@@ -243,7 +243,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
             : throw new StateFileException(
                 StateFileError.Torn,
                 path,
-                $"is for a disk of {of} bytes and is {file.LengthBytes} bytes long; expected {diskBytes} and {LengthFor(diskBytes)}");
+                $"is for a disk of {of} bytes and is {file.LengthBytes} bytes long. Expected {diskBytes} and {LengthFor(diskBytes)}");
     }
 
     private static async Task<LineageMapFile> CreateAsync(

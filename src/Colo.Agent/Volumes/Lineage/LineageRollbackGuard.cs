@@ -119,7 +119,7 @@ internal sealed class LineageRollbackGuard : IAsyncDisposable
             if (version != CurrentVersion)
             {
                 throw new StateFileException(
-                    StateFileError.UnknownVersion, path, $"has version {version}; only {CurrentVersion} is supported");
+                    StateFileError.UnknownVersion, path, $"has version {version}. Only {CurrentVersion} is supported");
             }
 
             isValid = true;

@@ -151,7 +151,7 @@ public sealed class ReplicationExports(PeerNames peers, TimeProvider time, ILogg
         }
 
         Target? target = named.Count == 1 ? named[0].Value : null;
-        return target is null ? NbdExportAnswer.Unknown($"no replication target '{name}' on this node; the form is uid@term")
+        return target is null ? NbdExportAnswer.Unknown($"no replication target '{name}' on this node. The form is uid@term")
             : (await AgentRefusalAsync(target, peer, token) ?? await target.Refusal(false, token)) is { } refusal
                 ? NbdExportAnswer.RefusedByPolicy($"the secondary '{name}': {refusal}")
             : NbdExportAnswer.Serve(target.Exports!.Plain!);

@@ -5,7 +5,7 @@ namespace Colo.Replication;
 /// <summary>The replica's own check before it deletes data. It rejects, for example, a paused leader with an old record.</summary>
 internal static class DeletionCheck
 {
-    /// <returns>The record; null if the volume is being deleted, or the control plane is of an older version.</returns>
+    /// <returns>The record, or null if the volume is being deleted, or the control plane is of an older version.</returns>
     /// <exception cref="VolumeFaultException">The replica must not be deleted.</exception>
     public static async Task<VolumeRecord?> RequireAsync(
         DeleteRequest request,

@@ -87,13 +87,13 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
             if (known.RecordId != IdOf(known, record) && known.RecordId.Length > 0)
             {
                 throw new InvalidDataException(
-                    $"{Location} holds record {record.RecordId}; this replica belongs to record {known.RecordId}");
+                    $"{Location} holds record {record.RecordId}. This replica belongs to record {known.RecordId}");
             }
 
             if (record.Revision < known.RecordRevision)
             {
                 throw new InvalidDataException(
-                    $"{Location} holds revision {record.Revision} of the record; this node has seen revision {known.RecordRevision}: "
+                    $"{Location} holds revision {record.Revision} of the record. This node has seen revision {known.RecordRevision}: "
                         + "an old copy was restored");
             }
         }

@@ -39,7 +39,7 @@ internal sealed class PrimaryCheck(IReplicaEnvironment environment, ReplicaMetad
             catch (Exception e) when (e is IOException or InvalidDataException
                 || (e is OperationCanceledException && !token.IsCancellationRequested))
             {
-                return $"the record that names the primary cannot be read now; try again ({e.Message})";
+                return $"the record that names the primary cannot be read now. Try again ({e.Message})";
             }
 
             if (record is null && spec.PlainExportName.Length > 0)

@@ -369,7 +369,7 @@ public sealed class SecondaryRole
         Task cut = exports?.DisconnectAsync() ?? Task.CompletedTask;
         await Task.WhenAny(cut, Task.Delay(environment.Limits.PeerTimeout, environment.Time, token));
         StartStaleWatch();
-        return "the secondary missed writes and is preparing for a resync; try again";
+        return "the secondary missed writes and is preparing for a resync. Try again";
     }
 
     private async Task StopServingAsync()

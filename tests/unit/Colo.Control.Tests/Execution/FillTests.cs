@@ -125,8 +125,8 @@ public sealed class FillTests : IAsyncLifetime
             (server.Add("backed", await CreateAsync($"backing_file={directory.File("base")},backing_fmt=raw")), "has a backing file"),
             (server.Add("secret", await CreateAsync("size=1M,encrypt.format=aes,encrypt.key-secret=s")), "encrypted"),
             (server.Add("external", await CreateAsync($"size=1M,data_file={directory.File("data")}")), "data in another file"),
-            (server.Add("zstd", await Qcow2Async("-c", "-o", "compression_type=zstd")), "only zlib"),
-            (server.Add("truncated", compressed[..(6 << 15)]), "past the end of the file|the file has"),
+            (server.Add("zstd", await Qcow2Async("-c", "-o", "compression_type=zstd")), "Only zlib"),
+            (server.Add("truncated", compressed[..(6 << 15)]), "past the end of the file|The file has"),
             (server.Add("garbled", garbled), "is damaged"),
         ];
         foreach ((string url, string says) in cases)

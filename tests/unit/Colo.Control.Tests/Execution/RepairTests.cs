@@ -49,7 +49,7 @@ public sealed class RepairTests
         await volume.UntilProtectedAsync();
 
         volume.Settled.Last(s => s.Done).Message
-            .ShouldContain($"{former} cannot be reached: writes that it acknowledges until it reads the record are lost");
+            .ShouldContain($"{former} cannot be reached. Writes that it acknowledges until it reads the record are lost");
         (await volume[forced].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
         await Guest.ExpectAsync(volume.GuestUri(), 0);
     }

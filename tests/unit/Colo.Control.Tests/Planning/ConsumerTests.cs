@@ -197,7 +197,7 @@ public sealed class ConsumerTests
         VolumeInput input = Input([X], Uses(X)) with { Intent = Delete };
 
         VolumePlanner.Plan(input).Actions.OfType<VolumeAction.DeleteReplica>().ShouldBeEmpty();
-        VolumePlanner.Plan(input).Message.ShouldContain("the deletion waits until no pod on x uses the volume");
+        VolumePlanner.Plan(input).Message.ShouldContain("The deletion waits until no pod on x uses the volume");
         VolumePlanner.Plan(input with { Nodes = [Given.Silent("node-a", 60), Given.Secondary()] }).State.ShouldBe(VolumeState.TakingOver);
     }
 

@@ -30,7 +30,7 @@ public sealed class DeletionTests
 
         plan.Actions.ShouldBe([new VolumeAction.DeleteReplica("node-a", 7, null), new VolumeAction.DeleteRecord()]);
         plan.Deletion!.GivenUp.ShouldBe(["node-b"]);
-        plan.Message.ShouldContain("skipped node-b");
+        plan.Message.ShouldContain("Skipped node-b");
     }
 
     [Fact]

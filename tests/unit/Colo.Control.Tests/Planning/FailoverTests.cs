@@ -261,7 +261,7 @@ public sealed class FailoverTests
     public void A_forced_failover_names_what_is_lost_if_the_primary_is_out_of_reach_and_lives()
     {
         VolumeIntent forced = new() { Failover = new FailoverRequest(7, null, Given.Uid, true) };
-        const string risk = "node-a cannot be reached: writes that it acknowledges until it reads the record are lost";
+        const string risk = "node-a cannot be reached. Writes that it acknowledges until it reads the record are lost";
 
         Given.Plan(Given.Record(SecondaryState.Stale), Given.Silent("node-a", 60), Survivor, intent: forced).Message.ShouldContain(risk);
         Given.Plan(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Survivor, intent: forced).Message

@@ -48,7 +48,7 @@ public sealed class MissingReplicaTests
         VolumePlan plan = Given.Plan(Initialized with { SecondaryState = SecondaryState.Syncing }, Missing, Survivor);
 
         plan.Phase.ShouldBe(VolumePhase.Faulted);
-        plan.Message.ShouldContain("no failover: node-b is Syncing");
+        plan.Message.ShouldContain("No failover: node-b is Syncing");
         plan.Actions.ShouldBe([new VolumeAction.PreparePrimary("node-a", 1, MustExist: true)]);
     }
 

@@ -39,7 +39,7 @@ public sealed class PlacementTests
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
         Refusal(spec, Node("a", rack: "1"), Node("b")).ShouldBe(
-            "two nodes are needed; 1 of 2 nodes cannot be used: b: without the label rack of placement.topologyKey; only a is left");
+            "two nodes are needed. 1 of 2 nodes cannot be used: b: without the label rack of placement.topologyKey. Only a is left");
     }
 
     [Fact]
@@ -48,7 +48,7 @@ public sealed class PlacementTests
         ReplicatedVolumeSpec spec = Spec(p => p with { TopologyKey = "rack" });
 
         Refusal(spec, Node("a", rack: "1"), Node("b", rack: "1"))
-            .ShouldBe("two nodes are needed; 0 of 2 nodes cannot be used; a, b have the same rack");
+            .ShouldBe("two nodes are needed. 0 of 2 nodes cannot be used. a, b have the same rack");
     }
 
     [Fact]
@@ -75,14 +75,14 @@ public sealed class PlacementTests
         text.ShouldContain("f: has no storage pool 'default'");
         text.ShouldContain("g: less than 1Gi left in storage pool 'default'");
         text.ShouldContain("h: its storage pool 'default' fails its probe");
-        text.ShouldEndWith("; only i is left");
+        text.ShouldEndWith(". Only i is left");
     }
 
     [Fact]
     public void A_message_does_not_grow_with_the_cluster() =>
         Refusal(Spec(), [.. Enumerable.Range(0, 200).Select(i => Node($"node-{i:000}") with { Schedulable = false })])
             .ShouldBe(
-                "two nodes are needed; 200 of 200 nodes cannot be used: "
+                "two nodes are needed. 200 of 200 nodes cannot be used: "
                 + "node-000, node-001, node-002, node-003, node-004, node-005, node-006, " +
                 "node-007, node-008, node-009 and 190 more: cordoned");
 

@@ -168,7 +168,7 @@ public sealed class RecordRecoveryTests
             Given.Input(null, Given.Empty("node-a"), Given.Empty("node-b")) with { Holders = ["node-a", "node-b"] });
 
         plan.Actions.ShouldBe([new VolumeAction.FindReplica("node-a"), new VolumeAction.FindReplica("node-b")]);
-        plan.Message.ShouldContain("no node reports a replica");
+        plan.Message.ShouldContain("No node reports a replica");
     }
 
     [Fact]
@@ -185,7 +185,7 @@ public sealed class RecordRecoveryTests
         VolumePlan plan = Given.Plan(null, Primary with { HighestTerm = 8 }, Secondary);
 
         plan.Actions.ShouldBeEmpty();
-        plan.Message.ShouldContain("no single node is the primary of term 8");
+        plan.Message.ShouldContain("No single node is the primary of term 8");
     }
 
     [Fact]
