@@ -22,13 +22,13 @@ spec:
     subresources:
       status: {}
     additionalPrinterColumns:
-    - name: Phase
-      type: string
-      jsonPath: .status.phase
     - name: Updated
       type: date
       jsonPath: .status.lastUpdateTime
       description: Age of the status. It keeps growing while no operator runs.
+    - name: Phase
+      type: string
+      jsonPath: .status.phase
     - name: Primary
       type: string
       jsonPath: .status.currentPrimary
@@ -487,7 +487,7 @@ spec:
                 x-kubernetes-list-map-keys:
                 - node
               waitingConsumers:
-                description: Nodes that ask to use the volume and may not use it now. At most 8 are listed.
+                description: Nodes that wait for access to the volume. At most 8 are listed.
                 type: array
                 items:
                   type: object
