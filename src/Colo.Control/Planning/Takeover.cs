@@ -12,12 +12,13 @@ internal static class Takeover
     /// <param name="isDrained">The primary stopped cleanly. Both copies are equal, so it can be attached at once.</param>
     /// <param name="isForced">A user accepts the loss of writes that the candidate misses.</param>
     public static VolumeAction[] Steps(
-        VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked, string reason, bool isDrained = false, bool isForced = false)
+        VolumeRecord record, ObservedReplica candidate, RecoveryPoint requested, string reason,
+        bool isDrained = false, bool isForced = false)
     {
         long term = record.Term + 1;
         VolumeAction Swap(RecoveryPoint served) => new VolumeAction.ReplaceRecord(
             record,
-            record.TakenOver(candidate.Node, StateOfFormer(record, candidate, asked), isForced, served) with
+            record.TakenOver(candidate.Node, StateOfFormer(record, candidate, requested), isForced, served) with
             {
                 Content = isForced ? ForcedContent(record, candidate) : record.Content,
             },
@@ -35,8 +36,8 @@ internal static class Takeover
 
         // The record says InSync, so the latest data is complete. If a resync is running anyway, the candidate rejects the check.
         RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary
-            ? asked
-            : PointFor(candidate, asked);
+            ? requested
+            : PointFor(candidate, requested);
         return
         [
             .. Checked(candidate, term, point, isForced),
@@ -59,8 +60,8 @@ internal static class Takeover
             : [];
 
     /// <summary>During a resync, only the previous content is complete. It is the replica's last checkpoint.</summary>
-    public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint asked) =>
-        candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : asked;
+    public static RecoveryPoint PointFor(ObservedReplica candidate, RecoveryPoint requested) =>
+        candidate is { State: ReplicaState.Syncing, HoldsOlder: true } ? RecoveryPoint.LastCheckpoint : requested;
 
     /// <summary>
     /// A generation that the candidate knows. If the candidate dies before it serves, the former primary takes over again only if it
@@ -73,10 +74,10 @@ internal static class Takeover
     /// The former primary holds every acknowledged write, and perhaps some unacknowledged ones. So it stays InSync, even after a forced
     /// failover. Returning to it loses nothing until the new primary acknowledges a write. The two exceptions below are recorded as Stale.
     /// </summary>
-    private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint asked)
+    private static SecondaryState StateOfFormer(VolumeRecord record, ObservedReplica candidate, RecoveryPoint requested)
     {
         // The former primary has only data that is newer than the requested checkpoint.
-        bool needsCheckpoint = asked == RecoveryPoint.LastCheckpoint;
+        bool needsCheckpoint = requested == RecoveryPoint.LastCheckpoint;
 
         // The former primary never served under its term. Otherwise the candidate would be its secondary. It may be an older copy from a
         // forced failover.

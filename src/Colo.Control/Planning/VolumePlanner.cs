@@ -263,13 +263,13 @@ public static class VolumePlanner
     private static VolumePlan TakeOver(VolumeInput input, ObservedReplica? secondary, VolumeDiagnosis diagnosis)
     {
         VolumeRecord record = input.Record!;
-        FailoverDecision? asked = diagnosis.Failover;
-        bool byRequest = asked is { Verdict: FailoverVerdict.Allowed };
-        ObservedReplica successor = (byRequest ? asked!.Successor : null) ?? secondary!;
-        RecoveryPoint point = byRequest ? asked!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
-        string reason = byRequest ? $"failover requested: {asked!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
+        FailoverDecision? manual = diagnosis.Failover;
+        bool byRequest = manual is { Verdict: FailoverVerdict.Allowed };
+        ObservedReplica successor = (byRequest ? manual!.Successor : null) ?? secondary!;
+        RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
+        string reason = byRequest ? $"failover requested: {manual!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
         return Act(
-            VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && asked!.IsForced)) with
+            VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && manual!.IsForced)) with
         {
             IfRefused = diagnosis.Primary is { Role: Role.Secondary, State: not ReplicaState.Faulted, PoolFailingFor: null }
                 && record.SecondaryState == SecondaryState.InSync
@@ -424,7 +424,7 @@ public static class VolumePlanner
 
         // A takeover to a checkpoint records the former primary's copy as Stale.
         input.Record!.SecondaryState == SecondaryState.InSync ? RecoveryPoint.LatestWrite
-        : input.Intent.Failover is { RecoveryPoint: { } asked } request && request.OfTerm == input.Record.Term - 1 ? asked
+        : input.Intent.Failover is { RecoveryPoint: { } point } request && request.OfTerm == input.Record.Term - 1 ? point
         : input.Spec.EffectiveRecoveryPoint);
 
     private static string SecondaryLostReason(VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary) => secondary switch

@@ -26,8 +26,8 @@ internal sealed class UnreachableAgents(ClusterWatch cluster, TimeProvider time,
         }
 
         // An agent that rejects the operator's certificate only closes the connection, so report that cause first.
-        string text = string.Join("; ", new[] { tls?.OwnFault() }.OfType<string>().Concat(faults.Take(MaxNames)))
-            + (faults.Length > MaxNames ? $"; and {faults.Length - MaxNames} more" : "");
+        string text = string.Join(". ", new[] { tls?.OwnFault() }.OfType<string>().Concat(faults.Take(MaxNames)))
+            + (faults.Length > MaxNames ? $". {faults.Length - MaxNames} more agents are unreachable" : "");
         return status with
         {
             Message = $"{status.Message}. {text}",
