@@ -6,11 +6,11 @@ namespace Colo.Kubernetes;
 
 internal sealed class CollectionReader<T>(ApiRequests requests, ResourceType<T> type, ListOptions options)
 {
-    /// <summary>Enough for 4,000 objects of 8 KiB. A longer page is read again with a smaller page size.</summary>
-    private const int MaxPageBytes = 32 << 20;
-
     /// <summary>The page size to fall back to if an unpaged list is too long.</summary>
     private const int LargestPage = 500;
+
+    /// <summary>Enough for 4,000 objects of 8 KiB. A longer page is read again with a smaller page size.</summary>
+    public int MaxPageBytes { get; init; } = 32 << 20;
 
     /// <summary>
     /// Reads a consistent list in pages. If the resource version expires between pages, it retries without paging. That costs the server

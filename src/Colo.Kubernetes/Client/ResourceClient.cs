@@ -72,6 +72,36 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
         }
     }
 
+    /// <summary>Searches page by page, like <see cref="EnumerateAsync"/>. A page may be as long as one object.</summary>
+    /// <param name="pageSlots">Limits the pages that all searches keep in memory. A long search waits for a slot before each page, so it
+    /// does not block the others.</param>
+    public async Task<bool> AnyAsync(
+        ListOptions options, int pageSize, SemaphoreSlim pageSlots, Predicate<Resource<T>> matches, CancellationToken token)
+    {
+        CollectionReader<T> reader = new(requests, Type, options) { MaxPageBytes = MaxObjectBytes };
+        await using IAsyncEnumerator<ListPage<T>> pages = reader.PagesAsync(pageSize, RequestTimeout, token).GetAsyncEnumerator(token);
+        while (true)
+        {
+            await pageSlots.WaitAsync(token);
+            try
+            {
+                await pages.MoveNextAsync();
+                bool isFound = pages.Current.Items.Exists(matches);
+                if (isFound || pages.Current.Continue is null)
+                {
+                    return isFound;
+                }
+
+                // The enumerator keeps its page until it has read the next one.
+                pages.Current.Items.Clear();
+            }
+            finally
+            {
+                pageSlots.Release();
+            }
+        }
+    }
+
     public Task<Resource<T>> CreateAsync(string? inNamespace, JsonNode document, CancellationToken token) =>
         SendAsync(HttpMethod.Post, Type.CollectionPath(inNamespace), Json(document, "application/json"), token);
 

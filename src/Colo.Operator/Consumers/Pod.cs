@@ -27,16 +27,12 @@ internal static class Pods
     /// <summary>Kubernetes' limit for the name of a claim.</summary>
     public const int MaxClaimNameLength = 253;
 
-    /// <summary>A node runs at most 110 pods by default.</summary>
-    private const int PageSize = 128;
-
     public static ResourceType<Pod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web) { Kind = "Pod" };
 
     /// <summary>The API server answers this from an index.</summary>
     /// <param name="inNamespace">Null: all namespaces.</param>
-    public static IAsyncEnumerable<Resource<Pod>> OnNodeAsync(
-        this ResourceClient<Pod> pods, string node, string? inNamespace, CancellationToken token) =>
-        pods.EnumerateAsync(new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node}" }, PageSize, token);
+    public static ListOptions OnNode(string node, string? inNamespace) =>
+        new() { Namespace = inNamespace, FieldSelector = $"spec.nodeName={node}" };
 
     /// <summary>
     /// Kubernetes names the claim of an ephemeral volume after the pod and the volume. It accepts any text as a claim's name in a pod, so

@@ -15,7 +15,14 @@ namespace Colo.Operator.Consumers;
 /// Finds out whether a pod on a node uses a volume's claim. It lists the pods of that node and namespace on demand, and caches no pods.
 /// </summary>
 internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueue queue, OperatorOptions options, TimeProvider time)
+    : IDisposable
 {
+    /// <summary>A tenant chooses the size of its pods. A page has at most 8 MiB, so all checks together read 32 MiB at a time.</summary>
+    internal const int MaxPagesInMemory = 4;
+
+    /// <summary>Pods with the largest annotations (256 KiB) fill half a page.</summary>
+    internal const int PageSize = 16;
+
     private const string MirrorAnnotation = "kubernetes.io/config.mirror";
 
     /// <summary>A node's next check waits this long after one that found no pod. An agent then causes at most five in a second.</summary>
@@ -30,6 +37,7 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
 
     /// <summary>One check for each node at a time, so that one agent cannot delay the checks of other nodes.</summary>
     private readonly ConcurrentDictionary<string, SemaphoreSlim> turns = new(StringComparer.Ordinal);
+    private readonly SemaphoreSlim pageSlots = new(MaxPagesInMemory);
 
     public IReadOnlyDictionary<string, PodCheck> Results(PodChecks checks) => checks.Results(time);
 
@@ -42,6 +50,8 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
             _ = RunAsync(volume, checks, node);
         }
     }
+
+    public void Dispose() => pageSlots.Dispose();
 
     private async Task RunAsync(Resource<ReplicatedVolume> volume, PodChecks checks, string node)
     {
@@ -83,18 +93,14 @@ internal sealed class PodChecker(IKubernetes api, ClusterWatch cluster, WorkQueu
                 + $"or annotate the volume with {DriverVolumes.ClaimAnnotation}=NAMESPACE/NAME");
         }
 
-        await foreach (Resource<Pod> pod in pods.OnNodeAsync(node, claim.Namespace, token))
-        {
-            // A kubelet can create a mirror pod in any namespace, so that proves nothing.
-            if (!pod.Value.HasFinished && pod.Claims().Contains(claim.Name)
-                && pod.Metadata.Annotations?.ContainsKey(MirrorAnnotation) != true)
-            {
-                return PodCheck.Found;
-            }
-        }
-
-        return new(false, $"no pod on that node uses the claim {claim}") { IsAbandoned = IsKubeletLost(node) };
+        return await pods.AnyAsync(Pods.OnNode(node, claim.Namespace), PageSize, pageSlots, pod => Uses(pod, claim.Name), token)
+            ? PodCheck.Found
+            : new(false, $"no pod on that node uses the claim {claim}") { IsAbandoned = IsKubeletLost(node) };
     }
+
+    /// <summary>A kubelet can create a mirror pod in any namespace, so that proves nothing.</summary>
+    private static bool Uses(Resource<Pod> pod, string claim) =>
+        !pod.Value.HasFinished && pod.Claims().Contains(claim) && pod.Metadata.Annotations?.ContainsKey(MirrorAnnotation) != true;
 
     /// <summary>The node was deleted, or this operator or Kubernetes has given up on it.</summary>
     private bool IsKubeletLost(string node) => cluster.Nodes.Where(n => n.Key.Name == node).All(

@@ -15,6 +15,9 @@ internal sealed record StrandedPod(Resource<Pod> Pod, string? Obstacle);
 /// <summary>Finds the pods of a lost node that use our volumes. It reads them on demand and caches nothing.</summary>
 internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, OperatorOptions options, TimeProvider time)
 {
+    /// <summary>A node runs at most 110 pods by default.</summary>
+    private const int PageSize = 128;
+
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
     private readonly ResourceClient<Claim> claims = new(api, StorageResources.Claims, time);
     private readonly ResourceClient<V1PersistentVolume> volumes = new(api, StorageResources.PersistentVolumes, time);
@@ -23,7 +26,7 @@ internal sealed class StrandedPods(IKubernetes api, ClusterWatch cluster, Operat
     public async Task<IReadOnlyList<StrandedPod>> OnAsync(string node, CancellationToken token)
     {
         List<StrandedPod> found = [];
-        await foreach (Resource<Pod> pod in pods.OnNodeAsync(node, inNamespace: null, token))
+        await foreach (Resource<Pod> pod in pods.EnumerateAsync(Pods.OnNode(node, inNamespace: null), PageSize, token))
         {
             if (WaitsForKubelet(pod) && await ExamineAsync(pod, node, token) is { } stranded)
             {
