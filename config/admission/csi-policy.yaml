@@ -84,6 +84,41 @@ spec:
       reason: Forbidden
       message: the operator changes only the conditions and the allocated resources of a claim
 ---
+# The same holds for CDI's StorageProfiles. CDI copies the provisioner of each class into the status of its profile.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: colo-operator-storage-profiles
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [cdi.kubevirt.io]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [storageprofiles]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:colo-system:colo-operator'
+  validations:
+    - expression: oldObject.?status.?provisioner.orValue('') == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes only StorageProfiles of the driver csi.colo.dev
+    # The status is no subresource, so the right to patch includes it.
+    - expression: >-
+        dyn(object).?status == dyn(oldObject).?status
+        && object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
+      reason: Forbidden
+      message: the operator changes only the spec of a StorageProfile
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -110,4 +145,18 @@ metadata:
     app.kubernetes.io/component: operator
 spec:
   policyName: colo-operator-claims
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: colo-operator-storage-profiles
+  labels:
+    app.kubernetes.io/name: colo-operator
+    app.kubernetes.io/instance: colo-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kustomize
+    app.kubernetes.io/component: operator
+spec:
+  policyName: colo-operator-storage-profiles
   validationActions: [Deny]

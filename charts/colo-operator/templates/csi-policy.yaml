@@ -91,4 +91,43 @@ metadata:
 spec:
   policyName: {{ include "colo-operator.fullname" . }}-claims
   validationActions: [Deny]
+---
+# The same holds for CDI's StorageProfiles. CDI copies the provisioner of each class into the status of its profile.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-storage-profiles
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [cdi.kubevirt.io]
+        apiVersions: ["*"]
+        operations: [UPDATE]
+        resources: [storageprofiles]
+  matchConditions:
+    - name: written-by-the-operator
+      expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "colo-operator.operatorServiceAccount" . }}'
+  validations:
+    - expression: oldObject.?status.?provisioner.orValue('') == 'csi.colo.dev'
+      reason: Forbidden
+      message: the operator writes only StorageProfiles of the driver csi.colo.dev
+    # The status is no subresource, so the right to patch includes it.
+    - expression: >-
+        dyn(object).?status == dyn(oldObject).?status
+        && object.metadata.?annotations == oldObject.metadata.?annotations && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && dyn(object.metadata).?ownerReferences == dyn(oldObject.metadata).?ownerReferences
+      reason: Forbidden
+      message: the operator changes only the spec of a StorageProfile
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-storage-profiles
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ include "colo-operator.fullname" . }}-storage-profiles
+  validationActions: [Deny]
 {{- end }}

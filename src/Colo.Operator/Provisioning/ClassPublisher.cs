@@ -88,11 +88,12 @@ internal sealed class ClassPublisher(IKubernetes api, StorageWatch watch, Driver
 
     /// <summary>
     /// CDI creates an empty profile for each class of a driver that it does not know. Without CDI there is no profile. Settings of an
-    /// administrator stay.
+    /// administrator stay. The admission policy allows the write only after CDI has named our driver in the profile's status.
     /// </summary>
     private async Task CompleteStorageProfileAsync(ObjectKey key, CancellationToken token)
     {
-        if (await profiles.FindAsync(key, token) is not { } profile || profile.Value["spec"]?["claimPropertySets"] is not null)
+        if (await profiles.FindAsync(key, token) is not { } profile || profile.Value["spec"]?["claimPropertySets"] is not null
+            || (string?)profile.Value["status"]?["provisioner"] != CsiDriver.Name)
         {
             return;
         }

@@ -12,6 +12,7 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
 {
     private const string Claims = "/api/v1/namespaces/default/persistentvolumeclaims";
     private const string Classes = "/apis/storage.k8s.io/v1/storageclasses";
+    private const string Profiles = "/apis/cdi.kubevirt.io/v1beta1/storageprofiles";
     private const string Late = """ "volumeBindingMode": "WaitForFirstConsumer" """;
     private const string Retain = """ "reclaimPolicy": "Retain" """;
     private const string Expandable = """ "allowVolumeExpansion": true """;
@@ -252,57 +253,33 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
     [Fact]
     public async Task An_empty_StorageProfile_of_CDI_gets_the_access_modes_and_keeps_its_clone_strategy()
     {
-        const string Profiles = "/apis/cdi.kubevirt.io/v1beta1/storageprofiles";
         await CreateClassAsync("");
-        await cluster.Colo.Admin.ApplyAsync(
-            """
-            apiVersion: apiextensions.k8s.io/v1
-            kind: CustomResourceDefinition
-            metadata: {name: storageprofiles.cdi.kubevirt.io}
-            spec:
-              group: cdi.kubevirt.io
-              scope: Cluster
-              names: {kind: StorageProfile, plural: storageprofiles}
-              versions:
-                - name: v1beta1
-                  served: true
-                  storage: true
-                  # The fields and limits that CDI declares. The server drops any other field.
-                  schema:
-                    openAPIV3Schema:
-                      type: object
-                      required: [spec]
-                      properties:
-                        spec:
-                          type: object
-                          properties:
-                            cloneStrategy: {type: string}
-                            claimPropertySets:
-                              type: array
-                              maxItems: 8
-                              items:
-                                type: object
-                                required: [accessModes, volumeMode]
-                                properties:
-                                  volumeMode: {type: string, enum: [Block, Filesystem]}
-                                  accessModes:
-                                    type: array
-                                    maxItems: 4
-                                    items: {type: string, enum: [ReadWriteOnce, ReadOnlyMany, ReadWriteMany, ReadWriteOncePod]}
-            """);
-        await Eventually.TrueAsync(async () => (await cluster.Colo.Admin.RunAsync("get", "--raw", Profiles)).ExitCode == 0, "it is served");
-        await cluster.CreateAsync(
-            Profiles,
-            $$"""
-            {"apiVersion": "cdi.kubevirt.io/v1beta1", "kind": "StorageProfile", "metadata": {"name": "{{name}}"},
-             "spec": {"cloneStrategy": "snapshot"} }
-            """);
+        await CreateProfileAsync("csi.colo.dev");
 
         JsonNode? spec = null;
         await Eventually.TrueAsync(
             async () => (spec = (await cluster.GetAsync($"{Profiles}/{name}"))["spec"])!["claimPropertySets"] is not null, "it is filled");
         spec!["claimPropertySets"]![0]!.ToJsonString().ShouldBe("""{"accessModes":["ReadWriteMany"],"volumeMode":"Block"}""");
         ((string?)spec["cloneStrategy"]).ShouldBe("snapshot");
+    }
+
+    [Fact]
+    public async Task The_operators_token_writes_only_the_spec_of_its_own_StorageProfiles()
+    {
+        await CreateProfileAsync("other");
+        Kubectl asOperator = cluster.Colo.Server.KubectlFor(cluster.Colo.OperatorKubeconfig);
+        const string Spec = """{"spec": {"cloneStrategy": "copy"}}""";
+        const string Foreign = "only StorageProfiles of the driver csi.colo.dev";
+        await Eventually.TrueAsync(async () => (await PatchAsync(Spec)).Contains(Foreign), "the policy applies");
+        (await PatchAsync("""{"status": {"provisioner": "csi.colo.dev"}}""")).ShouldContain(Foreign);
+
+        await cluster.PatchAsync($"{Profiles}/{name}", """{"status": {"provisioner": "csi.colo.dev"}}""");
+        (await PatchAsync(Spec)).ShouldBeEmpty();
+        (await PatchAsync("""{"status": {"provisioner": "other"}}""")).ShouldContain("only the spec");
+        (await PatchAsync("""{"metadata": {"finalizers": ["a.example/b"]}}""")).ShouldContain("only the spec");
+
+        async Task<string> PatchAsync(string json) =>
+            (await asOperator.RunAsync("patch", "storageprofile", name, "--type=merge", "--dry-run=server", "-p", json)).Error;
     }
 
     [Fact]
@@ -432,6 +409,54 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
     }
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private async Task CreateProfileAsync(string provisioner)
+    {
+        await cluster.Colo.Admin.ApplyAsync(
+            """
+            apiVersion: apiextensions.k8s.io/v1
+            kind: CustomResourceDefinition
+            metadata: {name: storageprofiles.cdi.kubevirt.io}
+            spec:
+              group: cdi.kubevirt.io
+              scope: Cluster
+              names: {kind: StorageProfile, plural: storageprofiles}
+              versions:
+                - name: v1beta1
+                  served: true
+                  storage: true
+                  # The fields and limits that CDI declares. The server drops any other field.
+                  schema:
+                    openAPIV3Schema:
+                      type: object
+                      required: [spec]
+                      properties:
+                        status: {type: object, properties: {provisioner: {type: string}}}
+                        spec:
+                          type: object
+                          properties:
+                            cloneStrategy: {type: string}
+                            claimPropertySets:
+                              type: array
+                              maxItems: 8
+                              items:
+                                type: object
+                                required: [accessModes, volumeMode]
+                                properties:
+                                  volumeMode: {type: string, enum: [Block, Filesystem]}
+                                  accessModes:
+                                    type: array
+                                    maxItems: 4
+                                    items: {type: string, enum: [ReadWriteOnce, ReadOnlyMany, ReadWriteMany, ReadWriteOncePod]}
+            """);
+        await Eventually.TrueAsync(async () => (await cluster.Colo.Admin.RunAsync("get", "--raw", Profiles)).ExitCode == 0, "it is served");
+        await cluster.CreateAsync(
+            Profiles,
+            $$"""
+            {"apiVersion": "cdi.kubevirt.io/v1beta1", "kind": "StorageProfile", "metadata": {"name": "{{name}}"},
+             "spec": {"cloneStrategy": "snapshot"}, "status": {"provisioner": "{{provisioner}}"} }
+            """);
+    }
 
     private Task RunOperatorAsync() => cluster.RunOperatorAsync(withSocket: false);
 
