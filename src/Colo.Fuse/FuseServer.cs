@@ -13,6 +13,9 @@ internal sealed class FuseServer
 
     private const ushort CongestionThreshold = MaxBackground * 3 / 4;
 
+    /// <summary>A batch ends after this many bytes of requests, so that the secondary can work while the next ones are read.</summary>
+    private const int MaxBatchBytes = 64 << 10;
+
     /// <summary>The name never changes.</summary>
     private const ulong ForeverSeconds = uint.MaxValue;
 
@@ -107,7 +110,7 @@ internal sealed class FuseServer
 
     private SlotQueue CreateQueue(FuseChannel channel, Memory<byte>[] slots)
     {
-        SlotQueue queue = new() { Capacity = slots.Length };
+        SlotQueue queue = new(channel) { Capacity = slots.Length };
         foreach (Memory<byte> memory in slots)
         {
             RequestSlot slot = new(this, queue, channel, memory);
@@ -155,10 +158,20 @@ internal sealed class FuseServer
 
     private void Read(SlotQueue queue)
     {
+        // The former process may have died during a batch.
+        queue.Channel.SetBlocking(true);
         RequestSlot slot = queue.Take();
         while (slot.Receive())
         {
-            Serve(slot);
+            if (Volatile.Read(ref inFlight) == 0)
+            {
+                Serve(slot);
+            }
+            else
+            {
+                ServeBatch(slot, queue);
+            }
+
             slot = queue.Take();
         }
 
@@ -168,6 +181,31 @@ internal sealed class FuseServer
         {
             ended.SetResult();
         }
+    }
+
+    /// <summary>
+    /// Also serves the requests that already wait in the kernel, so that one send takes them all to another node. Nothing is sent before
+    /// the batch ends, so it waits neither for a request nor for a slot.
+    /// </summary>
+    private void ServeBatch(RequestSlot first, SlotQueue queue)
+    {
+        using IoBatch.Scope batch = IoBatch.Begin();
+        queue.Channel.SetBlocking(false);
+        long bytes = first.Header.Length;
+        Serve(first);
+        for (int served = 1; served < queue.Capacity && bytes < MaxBatchBytes && queue.TryTake() is { } slot; served++)
+        {
+            if (!slot.Receive())
+            {
+                queue.Return(slot);
+                break;
+            }
+
+            bytes += slot.Header.Length;
+            Serve(slot);
+        }
+
+        queue.Channel.SetBlocking(true);
     }
 
     private void Serve(RequestSlot slot)

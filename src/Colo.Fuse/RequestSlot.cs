@@ -82,12 +82,22 @@ internal sealed class RequestSlot
 }
 
 /// <summary>The empty slots of one channel. Its reader takes one for each request, and waits if all are in use.</summary>
-internal sealed class SlotQueue
+internal sealed class SlotQueue(FuseChannel channel)
 {
     private readonly object gate = new();
     private readonly Stack<RequestSlot> empty = new();
 
+    public FuseChannel Channel => channel;
+
     public int Capacity { get; init; }
+
+    public RequestSlot? TryTake()
+    {
+        lock (gate)
+        {
+            return empty.TryPop(out RequestSlot? slot) ? slot : null;
+        }
+    }
 
     public RequestSlot Take()
     {

@@ -35,8 +35,18 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
         return clone;
     }
 
+    /// <summary>Sets whether <see cref="Receive"/> waits for a request. The setting outlives this process.</summary>
+    public void SetBlocking(bool isBlocking)
+    {
+        int isNonBlocking = isBlocking ? 0 : 1;
+        if (Libc.Ioctl(descriptor, Constants.FIONBIO, &isNonBlocking) < 0)
+        {
+            throw Errno.LastError("FIONBIO on /dev/fuse");
+        }
+    }
+
     /// <param name="buffer">Large enough for every request: otherwise the kernel fails those that do not fit.</param>
-    /// <returns>False: the file system has ended.</returns>
+    /// <returns>False: the file system has ended, or the channel is not blocking and has no request.</returns>
     public bool Receive(Span<byte> buffer)
     {
         fixed (byte* start = buffer)
@@ -45,9 +55,9 @@ public sealed unsafe class FuseChannel(SafeFileHandle descriptor) : IDisposable
             {
                 switch (Marshal.GetLastPInvokeError())
                 {
-                    case Errno.ENODEV or Errno.ECONNABORTED: // ECONNABORTED: it ended while the request was read.
+                    case Errno.EAGAIN or Errno.ENODEV or Errno.ECONNABORTED: // ECONNABORTED: it ended while the request was read.
                         return false;
-                    case Errno.EINTR or Errno.EAGAIN or Errno.ENOENT: // ENOENT: the caller gave up before the request was read.
+                    case Errno.EINTR or Errno.ENOENT: // ENOENT: the caller gave up before the request was read.
                         continue;
                     default:
                         throw Errno.LastError("/dev/fuse cannot be read");

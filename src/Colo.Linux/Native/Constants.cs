@@ -74,6 +74,7 @@ internal static class Constants
 
     public const nuint FUSE_DEV_IOC_CLONE = 0x8004e500;
 
+    public const nuint FIONBIO = 0x5421;
     public const nuint LOOP_CLR_FD = 0x4c01;
     public const nuint LOOP_GET_STATUS64 = 0x4c05;
     public const nuint LOOP_CONFIGURE = 0x4c0a;

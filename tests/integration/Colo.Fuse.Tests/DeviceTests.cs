@@ -109,6 +109,25 @@ public sealed class DeviceTests : IAsyncLifetime
         (await Task.WhenAll(writes).WaitAsync(Tool.DefaultTimeout)).ShouldAllBe(s => s == BlockStatus.Ok);
     }
 
+    /// <summary>The disk answers only what was sent, as a secondary does. So a request that stayed in an open batch would hang.</summary>
+    [Fact]
+    public async Task Requests_that_wait_in_the_kernel_share_a_send()
+    {
+        BatchedSends sends = new();
+        disk.Gate = (request, _) => request == "write" ? sends.AddAsync() : Task.CompletedTask;
+
+        await using RawFile user = RawFile.Open(device, new RawFileOptions { DirectIo = true, MaxWorkers = 64 });
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                IEnumerable<Task<BlockStatus>> writes = Enumerable.Range(0, 2 * RequestMemory.MaxRequests)
+                    .Select(i => user.WriteAsync(2 * i * BlockBytes, new byte[BlockBytes]).AsTask());
+                (await Task.WhenAll(writes).WaitAsync(Tool.DefaultTimeout)).ShouldAllBe(s => s == BlockStatus.Ok);
+                return sends.WasShared;
+            },
+            "a thread has added two requests before it sent them");
+    }
+
     /// <summary>A volume may wait for its other node when it is attached. That must not hold up the other volumes.</summary>
     [Fact]
     public async Task A_disk_that_does_not_answer_yet_can_be_attached()
@@ -156,4 +175,31 @@ public sealed class DeviceTests : IAsyncLifetime
 
     private static async Task CopyAsync(string from, string to) =>
         (await Tool.RunAsync("dd", $"if={from}", $"of={to}", "bs=1M", "conv=fsync,notrunc")).EnsureSuccess();
+
+    private sealed class BatchedSends : IBatchSink
+    {
+        [ThreadStatic]
+        private static TaskCompletionSource? unsent;
+
+        private volatile bool wasShared;
+
+        public bool WasShared => wasShared;
+
+        public Task AddAsync()
+        {
+            if (unsent is not null)
+            {
+                wasShared = true;
+            }
+
+            Task sent = (unsent ??= new()).Task;
+            IoBatch.Defer(this);
+            return sent;
+        }
+
+        /// <summary>The answer comes from another thread.</summary>
+        public void FlushBatch() => ThreadPool.QueueUserWorkItem(sent => sent.SetResult(), TakeUnsent(), preferLocal: false);
+
+        private static TaskCompletionSource TakeUnsent() => Interlocked.Exchange(ref unsent, null)!;
+    }
 }
