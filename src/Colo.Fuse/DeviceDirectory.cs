@@ -170,6 +170,7 @@ public sealed class DeviceDirectory
             {
                 log.Lost(name, loop.Path);
                 loop.Detach();
+                loop.RestoreQueue();
             }
 
             File.Delete(link);
@@ -189,6 +190,7 @@ public sealed class DeviceDirectory
         File.Delete(LinkOf(name));
         keeper.Release(name);
         device.Dispose();
+        await FileThread.RunAsync(device.Loop.RestoreQueue);
         served.TryRemove(name, out _);
     }
 

@@ -13,6 +13,9 @@ internal sealed class ServedDevice : IDisposable
     /// <summary>Common disks have sectors of 512 or 4096 bytes.</summary>
     private const int SectorBytes = 512;
 
+    /// <summary>Threads that attach at the same time would all find the same free device, and use up their attempts.</summary>
+    private static readonly Lock Attaching = new();
+
     private readonly RequestMemory memory;
 
     private ServedDevice(string name, IBlockDevice disk, RequestMemory memory, IReadOnlyList<FuseChannel> channels, bool isNew, ILogger log)
@@ -76,6 +79,7 @@ internal sealed class ServedDevice : IDisposable
 
     private static LoopDevice AttachLoop(SafeFileHandle file, int blockBytes, long maxDirtyBytes, Action<LoopDevice> announce)
     {
+        using Lock.Scope turn = Attaching.EnterScope();
         for (int attempt = 0; attempt < AttachAttempts; attempt++)
         {
             LoopDevice loop = LoopDevice.FindFree();

@@ -8,8 +8,25 @@ namespace Colo.Linux.Devices;
 /// <summary>A loop device. It outlives the process that attached its file.</summary>
 public readonly record struct LoopDevice(int Number)
 {
+    /// <summary>
+    /// The queue of a loop device has no priorities, so a write waits for all requests before it. By default it holds 128 requests of
+    /// more than 1 MiB, which is room for all dirty pages. These two limits shorten it to 2 MiB.
+    /// </summary>
+    private const int QueueRequests = 32;
+
+    private const int QueueRequestKib = 64;
+
+    /// <summary>The default of nr_requests.</summary>
+    private const int DefaultQueueRequests = 128;
+
     /// <summary>The default of max_ratio.</summary>
     private const int AllPercent = 100;
+
+    /// <summary>
+    /// A change of the queue waits for the device's requests, and cannot be killed. So the queue changes only while no file is attached,
+    /// and no other thread attaches one meanwhile.
+    /// </summary>
+    private static readonly Lock QueueChange = new();
 
     public string Path => string.Create(CultureInfo.InvariantCulture, $"/dev/loop{Number}");
 
@@ -44,6 +61,7 @@ public readonly record struct LoopDevice(int Number)
         return number >= 0 ? new LoopDevice(number) : throw Errno.LastError("there is no free loop device");
     }
 
+    /// <summary>Also shortens the device's queue, until <see cref="RestoreQueue"/>.</summary>
     /// <param name="file">May be closed afterwards.</param>
     /// <param name="blockBytes">The logical block size: a power of two from 512 to the page size.</param>
     /// <param name="maxDirtyBytes">How much written data of this device may wait in the page cache. Linux before 6.2 knows only a share
@@ -57,9 +75,18 @@ public readonly record struct LoopDevice(int Number)
         {
             File = (uint)file.DangerousGetHandle(), BlockBytes = (uint)blockBytes, Flags = Constants.LO_FLAGS_DIRECT_IO,
         };
-        if (Libc.Ioctl(device, Constants.LOOP_CONFIGURE, &config) < 0)
+        lock (QueueChange)
         {
-            return Marshal.GetLastPInvokeError() == Errno.EBUSY ? false : throw Errno.LastError($"{Path}: no file can be attached");
+            if (BackingFile is not null)
+            {
+                return false;
+            }
+
+            SetQueue(QueueRequests, QueueRequestKib);
+            if (Libc.Ioctl(device, Constants.LOOP_CONFIGURE, &config) < 0)
+            {
+                return Marshal.GetLastPInvokeError() == Errno.EBUSY ? false : throw Errno.LastError($"{Path}: no file can be attached");
+            }
         }
 
         try
@@ -82,6 +109,25 @@ public readonly record struct LoopDevice(int Number)
         if (Libc.Ioctl(device, Constants.LOOP_CLR_FD, null) < 0 && Marshal.GetLastPInvokeError() != Errno.ENXIO)
         {
             throw Errno.LastError($"{Path}: the file cannot be detached");
+        }
+    }
+
+    /// <summary>Call it after the detach, or the device's next user gets the short queue. Skips a device that has a file.</summary>
+    public void RestoreQueue()
+    {
+        lock (QueueChange)
+        {
+            try
+            {
+                if (BackingFile is null && ReadAttribute("queue/max_hw_sectors_kb") is { } largest)
+                {
+                    SetQueue(DefaultQueueRequests, long.Parse(largest, CultureInfo.InvariantCulture));
+                }
+            }
+            catch (IOException)
+            {
+                // The device was removed, or the module has another default. A short queue works too.
+            }
         }
     }
 
@@ -125,6 +171,12 @@ public readonly record struct LoopDevice(int Number)
         return ReadAttribute("dev") == string.Create(CultureInfo.InvariantCulture, $"{major}:{minor}");
     }
 
+    private void SetQueue(int requests, long requestKib)
+    {
+        Set("queue/max_sectors_kb", requestKib);
+        Set("queue/nr_requests", requests);
+    }
+
     private void LimitDirtyPages(long bytes)
     {
         if (HasStrictLimit)
@@ -142,13 +194,17 @@ public readonly record struct LoopDevice(int Number)
     {
         try
         {
-            return File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/{name}")).TrimEnd('\n');
+            return File.ReadAllText(PathOf(name)).TrimEnd('\n');
         }
         catch (IOException)
         {
             return null;
         }
     }
+
+    private void Set(string attribute, long value) => File.WriteAllText(PathOf(attribute), value.ToString(CultureInfo.InvariantCulture));
+
+    private string PathOf(string attribute) => string.Create(CultureInfo.InvariantCulture, $"/sys/block/loop{Number}/{attribute}");
 
     private void Write(string setting, long value) =>
         File.WriteAllText($"{WritebackSettings}/{setting}", value.ToString(CultureInfo.InvariantCulture));

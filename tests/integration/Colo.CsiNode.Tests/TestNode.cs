@@ -111,6 +111,7 @@ internal sealed class TestNode : IAsyncDisposable
                 foreach (LoopDevice device in loop.FindReadOnlyViews().Append(loop))
                 {
                     device.Detach();
+                    device.RestoreQueue();
                 }
             }
         }

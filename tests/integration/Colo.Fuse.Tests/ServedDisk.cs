@@ -86,6 +86,7 @@ internal sealed class ServedDisk(string directory) : IAsyncDisposable
         if (File.Exists(Device))
         {
             Loop.Detach();
+            Loop.RestoreQueue();
         }
     }
 

@@ -74,6 +74,10 @@ internal static class InAPod
         (string file, string mountPoint) = (place.File("disk.raw"), place.File("mount"));
         string loop = (await Tool.BashAsync($"truncate -s {DeviceBytes(place)} {file}; losetup --find --show {file}")).EnsureSuccess();
         loop = loop.Trim();
+
+        // An agent that was killed leaves its short queue behind.
+        string queue = $"/sys/block/{Path.GetFileName(loop)}/queue";
+        (await Tool.BashAsync($"cd {queue}; echo 128 >nr_requests; cat max_hw_sectors_kb >max_sectors_kb")).EnsureSuccess();
         if (kind != "block")
         {
             (await Tool.BashAsync($"mkfs.{kind} -q {loop}; mkdir {mountPoint}; mount {loop} {mountPoint}")).EnsureSuccess();

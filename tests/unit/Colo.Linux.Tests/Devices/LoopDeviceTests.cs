@@ -37,6 +37,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
     {
         device.Detach();
         await Eventually.TrueAsync(() => device.BackingFile is null, $"{device.Path} is free");
+        device.RestoreQueue();
         directory.Dispose();
     }
 
@@ -104,6 +105,31 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         Settings().ShouldNotBe(settingsBefore);
         device.Detach();
         Settings().ShouldBe(settingsBefore);
+    }
+
+    [Fact]
+    public async Task Its_queue_is_short_until_it_is_free_again()
+    {
+        // Other tests take the lowest free devices. losetup creates this one.
+        LoopDevice own = new(200 + (Environment.ProcessId % 16));
+        (await Tool.BashAsync($"losetup {own.Path} {Image} && losetup --detach {own.Path}")).EnsureSuccess();
+        using SafeFileHandle file = File.OpenHandle(Image, access: FileAccess.ReadWrite, share: FileShare.ReadWrite);
+        await Eventually.TrueAsync(() => own.TryAttach(file, BlockBytes, MaxDirtyBytes), $"{own.Path} is attached");
+        try
+        {
+            own.RestoreQueue();
+            (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("32", "64"));
+        }
+        finally
+        {
+            own.Detach();
+        }
+
+        await Eventually.TrueAsync(() => own.BackingFile is null, $"{own.Path} is free");
+        own.RestoreQueue();
+        (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("128", Queue("max_hw_sectors_kb")));
+
+        string Queue(string setting) => File.ReadAllText($"/sys/block/loop{own.Number}/queue/{setting}").Trim();
     }
 
     /// <summary>Linux before 6.2 has only the last one.</summary>
