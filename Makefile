@@ -87,7 +87,7 @@ chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 
 memory: build ## Use claims on an emulated node: without free memory, and on an old kernel (root)
 	@eng/deps.sh memory
-	@eng/precompile.sh
+	@INSTRUCTION_SET=x86-64-v3 eng/precompile.sh # QEMU emulates no newer processor
 	@DOTNET_ROOT=$$PWD/artifacts/runtime tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net10.0/Colo.CsiNode.Tests \
 		-noColor -noLogo -showLiveOutput -explicit only
 

@@ -5,6 +5,8 @@
 #
 #   eng/precompile.sh           builds it, unless it matches the built programs
 #   eng/precompile.sh --check   only succeeds if it matches
+#
+# INSTRUCTION_SET (default: native) names the processor. One that lacks any of its instructions ignores the whole image, without a message.
 set -euo pipefail
 shopt -s extglob
 cd "$(dirname "$0")/.."
@@ -29,7 +31,8 @@ list_assemblies() {
 }
 
 mapfile -t assemblies < <(list_assemblies)
-stamp=$(cat eng/precompile.sh "${assemblies[@]}" src/Colo.Operator/"$bin"/KubernetesClient.dll | sha1sum)
+readonly instruction_set=${INSTRUCTION_SET:-native}
+stamp="$instruction_set $(cat eng/precompile.sh "${assemblies[@]}" src/Colo.Operator/"$bin"/KubernetesClient.dll | sha1sum)"
 [[ $(cat "$runtime/stamp" 2>/dev/null) != "$stamp" ]] || exit 0
 [[ ${1:-} != --check ]] || exit 1
 
@@ -40,7 +43,7 @@ mkdir -p "$runtime"/{input,shared/Microsoft.{NETCore,AspNetCore}.App}
 for folder in "$installed/host" "$core" "$web"; do cp -rL "$folder" "$runtime${folder#"$installed"}"; done
 cp "${assemblies[@]}" "$runtime/input"
 readonly target=$runtime${core#"$installed"}
-"$compiler" "$runtime"/input/*.dll -o "$target/colo.r2r.dll" -O --composite --inputbubble --instruction-set native \
+"$compiler" "$runtime"/input/*.dll -o "$target/colo.r2r.dll" -O --composite --inputbubble --instruction-set "$instruction_set" \
   --type-validation SkipTypeValidation -r "src/Colo.Operator/$bin/*.dll" -r "$core/*.dll" -r "$web/*.dll" >/dev/null
 rm -r "$runtime/input"
 

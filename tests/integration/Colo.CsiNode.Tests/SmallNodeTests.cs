@@ -9,9 +9,11 @@ namespace Colo.CsiNode.Tests;
 /// <summary>The agent runs in an emulated machine (small-node.sh). Run it with `make memory`, without other load.</summary>
 public sealed class SmallNodeTests
 {
-    /// <summary>Linux limits the dirty pages of a device strictly since 6.2.</summary>
+    /// <summary>Linux limits the dirty pages of a device strictly only since 6.2. COLO_KERNEL=6.1. shows what happens before.</summary>
+    private static readonly string StarvedKernel = Environment.GetEnvironmentVariable("COLO_KERNEL") ?? "6.12.";
+
     [Fact(Explicit = true)]
-    public Task No_write_waits_longer_than_five_seconds_on_a_node_without_free_memory() => OnSmallNodeAsync("6.12.", async cluster =>
+    public Task No_write_waits_longer_than_five_seconds_on_a_starved_node() => OnSmallNodeAsync(StarvedKernel, async cluster =>
     {
         Claim claim = await cluster.CreateAsync("ext4", mebibytes: 1024);
         await claim.StageAsync();
@@ -20,8 +22,10 @@ public sealed class SmallNodeTests
         await LoggedAsync(cluster, "RESULT {.*}", "the load has ended");
         JsonNode result = JsonNode.Parse(cluster.Agent.Log.Split("RESULT ")[1].Split('\n')[0])!;
         ((int)result["memoryStalls"]!).ShouldBeGreaterThan(0, "the node was not starved");
-        ((int)result["error"]!).ShouldBe(0);
-        ((double)result["longestSeconds"]!).ShouldBeLessThan(5);
+        ((int)result["oomKills"]!).ShouldBeGreaterThan(0, "the node never ran out of memory");
+        ((int)result["errors"]!).ShouldBe(0);
+        ((double)result["longestSeconds"]!["direct"]!).ShouldBeLessThan(5);
+        ((double)result["longestSeconds"]!["buffered"]!).ShouldBeLessThan(5);
     });
 
     /// <summary>The machine has CAP_SYS_RESOURCE even if this one lacks it.</summary>

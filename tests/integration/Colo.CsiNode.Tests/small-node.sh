@@ -3,13 +3,12 @@
 #
 # Runs an agent and its keeper in an emulated machine with little memory. The machine sees this machine's files read-only. Its 127.0.0.1 is
 # this machine's, and the agent's ports are forwarded, so the agent's command line is the same as outside. The output is its console.
+# The agent has its defaults, which are the chart's. $AGENT_OPTIONS adds options.
 #
 # The same file is the machine's init. When a volume is published at KUBELET/pods/starved, it starves the machine and prints "RESULT ...".
 # When one is published at KUBELET/pods/pod, it kills the agent under load, and then waits for the volume to grow.
 set -eu
-readonly memory_mib=640 load_seconds=60
-# A write can wait behind all dirty pages. The emulated machine writes only about 3 MiB/s, so the default of 32 would take 10 s here.
-readonly max_dirty_mib=8
+readonly memory_mib=640 load_seconds=100 calm_seconds=20 spare_mib=32
 
 option() {
   name=$1
@@ -23,7 +22,8 @@ ports() { for word in "$@"; do case $word in 127.0.0.1:*) echo "${word#*:}" ;; e
 host() {
   kernel=$1 initramfs=$2 work=$(dirname "$2") kubelet=$(option --csi-kubelet-directory "$@")
   shift 2
-  printf '%s\n' "export DOTNET_ROOT=${DOTNET_ROOT:-$(dirname "$(realpath "$(command -v dotnet)")")}" "set -- $*" >"$work/arguments"
+  printf '%s\n' "export DOTNET_ROOT=${DOTNET_ROOT:-$(dirname "$(realpath "$(command -v dotnet)")")}" \
+    "set -- $* ${AGENT_OPTIONS:-}" >"$work/arguments"
   truncate -s 4G "$work/pool.img"
   /sbin/mkfs.ext4 -q "$work/pool.img"
   mkdir -p "$kubelet/plugins/csi.colo.dev"
@@ -59,7 +59,8 @@ node() {
   . "$work/arguments"
   keeper=$1 csi_port=$2 kubelet=$(option --csi-kubelet-directory "$@") run=$(option --csi-run-directory "$@")
   shift 2
-  mount /dev/vda "$(dirname "$(option --socket-directory "$@")")"
+  pool=$(dirname "$(option --socket-directory "$@")")
+  mount /dev/vda "$pool"
   mount -t tmpfs node "$(dirname "$kubelet")"
 
   ip link set lo up
@@ -72,7 +73,6 @@ node() {
 
   "$keeper" "$run/keeper/devices.sock" &
   "$keeper" tools "$run/keeper/tools.sock" &
-  set -- "$@" --csi-max-dirty-mib $max_dirty_mib
   "$@" &
   agent=$!
   socat "TCP-LISTEN:$csi_port,bind=127.0.0.1,fork" "UNIX:$kubelet/plugins/csi.colo.dev/csi.sock" &
@@ -110,25 +110,44 @@ await_pass() {
   until grep -qv '^ *0 *0$' /sys/block/loop0/inflight; do :; done
 }
 
-kernel_errors() { dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' || true; }
+kernel_errors() { dmesg | grep -E 'I/O error|EXT4-fs error|Killed process' | grep -v '(dd)' || true; }
 
-# Two programs dirty the page cache, and a third takes more than the available memory again and again.
-# fio measures direct writes meanwhile.
+# Two programs dirty the page cache all the time. At first the node has free memory, so the volume has the most dirty pages. Then a file in
+# tmpfs takes nearly all of it, and a program takes the rest until the kernel kills it, again and again.
+# fio measures direct and buffered writes to the volume meanwhile, and direct writes to the node's own disk for comparison.
 starve() {
-  dd if=/dev/zero of=probe bs=1M count=4 conv=fsync status=none
+  dmesg --console-off
+  for file in direct buffered "$pool/local"; do dd if=/dev/zero of="$file" bs=1M count=4 conv=fsync status=none; done
+  fio --rw=randwrite --thinktime=50ms --time_based --runtime=$load_seconds --thread --eta=never --output-format=json \
+    --name=direct --filename=direct --direct=1 --name=buffered --filename=buffered --name=local --filename="$pool/local" --direct=1 \
+    >/run/fio.json &
+  fio=$!
   for file in first second; do
     timeout $load_seconds sh -c "while dd if=/dev/zero of=$file bs=1M count=400 status=none; do :; done; echo 'a write failed'" &
   done
-  timeout $load_seconds choom -n 1000 -- sh -c 'while :; do
-    dd if=/dev/zero of=/dev/null count=8 status=none bs="$(awk "/MemAvailable/ { print \$2 + 16384 }" /proc/meminfo)K"; done' &
-  fio --name=probe --filename=probe --rw=randwrite --direct=1 --thinktime=50ms --time_based --runtime=$load_seconds --thread \
-    --output-format=json >/run/fio.json
+  sleep $calm_seconds
+  calm_kib=$(field VmRSS: "/proc/$agent/status") calm_faults=$(major_faults)
+  mount -o remount,size=100% /run
+  fallocate --length "$(($(field MemAvailable: /proc/meminfo) - spare_mib * 1024))K" /run/ballast
+  while [ -e /run/ballast ]; do choom -n 1000 -- dd if=/dev/zero of=/dev/null bs=400M count=1 status=none || true; done 2>/dev/null &
+  wait $fio || true
+  starved_kib=$(field VmRSS: "/proc/$agent/status") faults=$(($(major_faults) - calm_faults))
+  rm /run/ballast
   sync .
   kernel_errors
-  echo "RESULT $(jq -c --argjson stalls "$(awk '/^allocstall/ { n += $2 } END { print n }' /proc/vmstat)" \
-    --argjson mib "$(awk '{ print int($7 / 2048) }' /sys/block/loop0/stat)" \
-    '.jobs[0] | {error, writes: .write.total_ios, longestSeconds: (.write.clat_ns.max / 1e9), memoryStalls: $stalls, writtenMiB: $mib}' \
-    /run/fio.json)"
+  echo "RESULT $(jq -c "{
+    errors: [.jobs[].error] | add,
+    longestSeconds: [.jobs[] | {(.jobname): (.write.clat_ns.max / 1e7 | round / 100)}] | add,
+    writes: [.jobs[] | {(.jobname): .write.total_ios}] | add,
+    writtenMiB: $(awk '{ print int($7 / 2048) }' /sys/block/loop0/stat),
+    queueKiB: $(($(cat /sys/block/loop0/queue/nr_requests) * $(cat /sys/block/loop0/queue/max_sectors_kb))),
+    memoryStalls: $(field allocstall /proc/vmstat), oomKills: $(field oom_kill /proc/vmstat),
+    agent: {calmMiB: $((calm_kib / 1024)), starvedMiB: $((starved_kib / 1024)), majorFaults: $faults}}" /run/fio.json)"
 }
+
+# The sum of the lines that begin with this name.
+field() { awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum }' "$2"; }
+
+major_faults() { awk '{ print $12 }' "/proc/$agent/stat"; }
 
 if [ $$ != 1 ]; then host "$@"; elif [ "${1:-}" = node ]; then node; else init; fi
