@@ -27,6 +27,9 @@ internal sealed partial class VolumeFront
     private long grant;
     private bool isReported;
 
+    /// <summary>The term of the last link. The front never goes below it. A term that it only read may be lost with the record.</summary>
+    private long linkedTerm;
+
     /// <summary>The cache of the last link that was used, perhaps by the previous agent.</summary>
     private PrimaryCache? lastCache;
     private (FrontTarget Target, CancellationTokenSource Left, Task Linking)? following;
@@ -130,7 +133,7 @@ internal sealed partial class VolumeFront
 
     private async Task FollowAsync(VolumeRecord read)
     {
-        if (read.Term < record?.Term)
+        if (read.Term < Volatile.Read(ref linkedTerm))
         {
             recordObstacle = "An old copy of the volume's record was restored. The operator repairs it.";
             return;
@@ -248,6 +251,11 @@ internal sealed partial class VolumeFront
     /// <summary>Lets the requests use the link until it ends. Returns the reason.</summary>
     private async Task<string> UseAsync(PrimaryLink opened, FrontTarget target, CancellationToken left)
     {
+        if (target.Term < linkedTerm)
+        {
+            return $"it was replaced in term {linkedTerm}";
+        }
+
         if (opened.LengthBytes < LengthBytes)
         {
             return $"its disk has {opened.LengthBytes} bytes, not {LengthBytes}";
@@ -282,6 +290,7 @@ internal sealed partial class VolumeFront
             }
 
             link = opened;
+            Volatile.Write(ref linkedTerm, target.Term);
             Volatile.Write(ref lengthBytes, opened.LengthBytes);
             Signal(ref linked);
         }

@@ -119,6 +119,8 @@ internal sealed partial class GuestFront
             PrimaryTerm tried = wanted;
             if (await TryConnectAsync(tried, token) is { } link)
             {
+                // An older record may have been read meanwhile.
+                wanted = wanted.Term < tried.Term ? tried : wanted;
                 Use(new(link, tried), former, await former.Link.Ended);
                 return;
             }
@@ -194,7 +196,10 @@ internal sealed partial class GuestFront
             || record.SecondaryState == SecondaryState.InSync || record.Term > current.Primary.Term;
     }
 
-    /// <summary>No answer, or a record of an older term, changes nothing, because waiting is always safe.</summary>
+    /// <summary>
+    /// No answer, or a term below that of the last link, changes nothing, because waiting is always safe. A term that was only read does
+    /// not bind: if the record is lost before the promotion, the rebuilt one has the former term.
+    /// </summary>
     private async Task ReadRecordAsync(CancellationToken token)
     {
         RecordAnswer answer = await endpoint.ReadRecordAsync().WaitAsync(token);
@@ -203,11 +208,11 @@ internal sealed partial class GuestFront
         {
             Disconnect("the volume was deleted");
         }
-        else if (answer.Record is not { } record || record.Term < wanted.Term)
+        else if (answer.Record is not { } record || record.Term < last.Primary.Term)
         {
             return;
         }
-        else if (record.RollbackTerm > last.Primary.Term || (record.Term == wanted.Term && record.Primary != wanted.Node))
+        else if (record.RollbackTerm > last.Primary.Term || (record.Term == last.Primary.Term && record.Primary != last.Primary.Node))
         {
             Fail("a failover may have discarded acknowledged writes");
         }

@@ -23,6 +23,11 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private readonly ConcurrentQueue<PrimaryLink> guestLinks = new();
     private volatile bool refusesGuests;
     private int reads;
+    private long triedTerm;
+    private volatile PrimaryLink? frontLink;
+
+    /// <summary>Only the primary of this term accepts links. Negative: every primary does.</summary>
+    private volatile int servedTerm = -1;
     private volatile string life = "life";
 
     string IVolumeRecordStore.Location => "memory";
@@ -138,6 +143,25 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (record, refusesGuests) = (current, false);
 
         (await CompletedAsync(write)).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_guest_or_front_returns_to_its_primary_if_a_newer_term_is_lost_before_the_promotion(bool isGuest)
+    {
+        using GuestClient? guest = isGuest ? await GuestClient.ConnectAsync(NewEndpoint()) : null;
+        await using VolumeFront? front = isGuest ? null : await ConnectedAsync();
+        VolumeRecord before = record!;
+        servedTerm = 0;
+        FailOver();
+        CutGuestLinks();
+        frontLink?.End("cut");
+        await UntilAsync(() => Volatile.Read(ref triedTerm) == 2);
+
+        (record, servedTerm) = (before with { Revision = Token + 2, RollbackTerm = 1 }, 1);
+
+        (await CompletedAsync(guest?.Disk.FillAsync(0xaa) ?? front!.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
     }
 
     [Fact]
@@ -271,9 +295,17 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         new(this, _ => Task.FromResult(false)),
         new("x", ConnectAsync, reports, time, NullLogger.Instance));
 
-    private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) => record?.ConsumerOn("x")?.Token == target.Token
-        ? Task.FromResult<PrimaryLink>(new LocalLink(disks[target.Primary], new(target.Primary, life, "", MayMissWrites: false), new()))
-        : throw new IOException("refused");
+    private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) =>
+        Serves(target.Term) && record?.ConsumerOn("x")?.Token == target.Token
+            ? Task.FromResult<PrimaryLink>(
+                frontLink = new LocalLink(disks[target.Primary], new(target.Primary, life, "", MayMissWrites: false), new()))
+            : throw new IOException("refused");
+
+    private bool Serves(long term)
+    {
+        Volatile.Write(ref triedTerm, term);
+        return servedTerm < 0 || servedTerm == term;
+    }
 
     private async Task<VolumeFront> ConnectedAsync()
     {
@@ -291,7 +323,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
     private Task<PrimaryLink> ConnectGuestAsync(GuestTarget target, CancellationToken token)
     {
-        string primary = refusesGuests ? throw new IOException("refused") : target.Primary.Node;
+        string primary = refusesGuests || !Serves(target.Primary.Term) ? throw new IOException("refused") : target.Primary.Node;
         PrimaryLink link = new DirectLink(disks[primary], new(primary, life, "", MayMissWrites: false), new(), _ => Task.FromResult(true));
         guestLinks.Enqueue(link);
         return Task.FromResult(link);
