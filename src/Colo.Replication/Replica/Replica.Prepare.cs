@@ -174,6 +174,12 @@ public sealed partial class Replica
 
     private async Task StoreSpecAsync(ReplicaSpec spec, bool sameTerm)
     {
+        if (metadata.Current.DiskCreated && !files.HasDisk)
+        {
+            // If the whole directory is gone, the writes below would fail like a passing fault, and the copy would not be rebuilt.
+            throw new VolumeFaultException(VolumeFaultKind.Damaged, $"{files.Disk} does not exist");
+        }
+
         await StoreSizeAsync(spec.SizeBytes);
         if (sameTerm)
         {
