@@ -12,17 +12,14 @@ public sealed class PolledAgents : IAgents
 
     private readonly IReadOnlyDictionary<string, AgentConnection> agents;
     private readonly TimeProvider time;
-    private readonly ConcurrentDictionary<string, Heard> heard = new(StringComparer.Ordinal);
-    private readonly long started;
+    private readonly ConcurrentDictionary<string, DateTimeOffset> lastSeen = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, long> silentSince = new(StringComparer.Ordinal);
 
     public PolledAgents(IReadOnlyDictionary<string, AgentConnection> agents, TimeProvider time)
     {
         this.agents = agents;
         this.time = time;
-        started = time.GetTimestamp();
     }
-
-    private sealed record Heard(long At, DateTimeOffset Time);
 
     public bool AnnouncesChanges => false;
 
@@ -40,17 +37,21 @@ public sealed class PolledAgents : IAgents
 
     private async Task<ObservedAgent> LookAsync(string uid, string node, CancellationToken token)
     {
+        long start = time.GetTimestamp();
         StatusReply? reply = agents.TryGetValue(node, out AgentConnection? agent)
             ? (await AgentPoll.RunAsync(agent.Client, uid, ReplyTimeout, token)).Reply
             : null;
         if (reply is not null)
         {
-            heard[node] = new(time.GetTimestamp(), time.GetUtcNow());
-            return new(node, TimeSpan.Zero, heard[node].Time, reply.Node, reply.Volumes.FirstOrDefault(v => v.Uid == uid));
+            silentSince.TryRemove(node, out _);
+            lastSeen[node] = time.GetUtcNow();
+            return new(node, TimeSpan.Zero, lastSeen[node], reply.Node, reply.Volumes.FirstOrDefault(v => v.Uid == uid));
         }
 
-        Heard? last = heard.GetValueOrDefault(node);
-        TimeSpan silent = time.GetElapsedTime(last?.At ?? started);
-        return new(node, silent > TimeSpan.Zero ? silent : TimeSpan.FromTicks(1), last?.Time, null, null);
+        // A pause of this process can make a poll fail. So silence starts with the first failed poll, and a later one must confirm it.
+        // If that first poll took much longer than its timeout, it starts at its end.
+        long since = silentSince.GetOrAdd(node, time.GetElapsedTime(start) < 2 * ReplyTimeout ? start : time.GetTimestamp());
+        TimeSpan silent = TimeSpan.FromTicks(1) + (since < start ? time.GetElapsedTime(since) : TimeSpan.Zero);
+        return new(node, silent, lastSeen.TryGetValue(node, out DateTimeOffset seen) ? seen : null, null, null);
     }
 }
