@@ -138,6 +138,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <summary>True if the record is missing, is older than one seen before, or has a different ID than the replicas store.</summary>
     private bool IsInDoubt(VolumeRecord? current, IEnumerable<ObservedAgent> observed) =>
         current is null || current.Revision < HighestRevision
+        || observed.Any(s => current.Names(s.Node) && s.Volume?.Term > current.Term)
         || observed.Any(
             s => s.Volume is { RecordId.Length: > 0 } volume && current.RecordId.Length > 0 && volume.RecordId != current.RecordId);
 

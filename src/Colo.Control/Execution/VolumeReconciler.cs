@@ -130,7 +130,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         // The record may only seem lost because the cache lags. Also, an agent may have changed the record after its last report.
         if (plan.State == VolumeState.RecordLost)
         {
-            return plan.Actions is [VolumeAction.FindReplica, ..] || !BacksOff(plan);
+            return plan.Actions is [.., VolumeAction.FindReplica] || !BacksOff(plan);
         }
 
         // Without notifications, every observation is a poll.

@@ -22,7 +22,7 @@ internal static class RecordRecovery
     public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
         known?.Revision > stored.Revision
         || (known is { Revision: > 0 } && known.Revision == stored.Revision
-            && ((known.Term, known.Primary, known.Secondary) != (stored.Term, stored.Primary, stored.Secondary)
+            && (known with { SecondaryState = stored.SecondaryState } != stored
                 || (stored.SecondaryState == SecondaryState.InSync && known.SecondaryState != SecondaryState.InSync)));
 
     /// <summary>Null: the record can be used, or the volume is new.</summary>
@@ -41,9 +41,10 @@ internal static class RecordRecovery
         return record.Revision < newest
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
             : Overrules(input.NewestRecord, record) || HasSwappedRoles(input, record) ? "the record was edited"
-            : record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } replica && replica.RecordId != record.RecordId
-            ? $"the replica on {replica.Node} belongs to a different record"
-            : replicas.FirstOrDefault(r => r.Term > record.Term && (r.Node == record.Primary || input.TrustedNodes.Contains(r.Node)))
+            : OfOtherRecord(record, replicas) is { } replica ? $"the replica on {replica.Node} belongs to a different record"
+
+            // The former primary raises the revision of a restored record, so only the term still shows the restore.
+            : replicas.FirstOrDefault(r => r.Term > record.Term && (record.Names(r.Node) || input.TrustedNodes.Contains(r.Node)))
                 is { } ahead
             ? $"an old copy of the record was restored: it has term {record.Term}, and {ahead.Node} has term {ahead.Term}"
             : null;
@@ -84,9 +85,19 @@ internal static class RecordRecovery
             return Write(input, edited with { Primary = edited.Secondary, Secondary = edited.Primary, SecondaryState = proven }, reason);
         }
 
-        if (input.NewestRecord is { } known && IsNewest(input, known) && replicas.All(r => r.Term <= known.Term))
+        if (input.NewestRecord is { } known && IsNewest(input, known) && replicas.All(r => r.Term <= known.Term)
+            && OfOtherRecord(known, replicas) is null)
         {
-            return Write(input, known, reason);
+            return Write(input, WithStoredLossOfSync(known, input.Record), reason);
+        }
+
+        if (primaries.Length == 0 && ReleasedPrimary(input, term) is { } released && silent.All(node => node == released))
+        {
+            // The switchover is abandoned. A replica that has seen a newer record rejects the first call, and then accepts the second.
+            return Wait(input, $"{reason}; {released} reports no replica, and a switchover may have released it") with
+            {
+                Actions = [new VolumeAction.PreparePrimary(released, term, MustExist: true), new VolumeAction.FindReplica(released)],
+            };
         }
 
         // Only the secondary of a record can have become primary since. If it is attached and in sync, no unreachable node has newer data.
@@ -114,6 +125,26 @@ internal static class RecordRecovery
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state) with { Content = ContentFor(input, primary, secondary) }, reason);
     }
+
+    private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
+        record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } newest && newest.RecordId != record.RecordId
+            ? newest
+            : null;
+
+    /// <summary>The primary may have brought a restored record to the known revision, by recording Stale after its last report.</summary>
+    private static VolumeRecord WithStoredLossOfSync(VolumeRecord known, VolumeRecord? stored) =>
+        known.SecondaryState == SecondaryState.InSync && stored is { SecondaryState: SecondaryState.Stale or SecondaryState.Syncing }
+        && (stored.Term, stored.Revision) == (known.Term, known.Revision)
+            ? known with { SecondaryState = SecondaryState.Stale }
+            : known;
+
+    /// <summary>The recorded primary, if it reports no replica and the only possible target of a switchover was not promoted.</summary>
+    private static string? ReleasedPrimary(VolumeInput input, long term) =>
+        input.Record is { SecondaryState: SecondaryState.InSync } record && record == input.KnownRecord && record.Term == term
+        && input.Replica(record.Primary) is { Answers: true, PoolFailingFor: null, State: ReplicaState.Absent }
+        && input.Replica(record.Secondary)?.IsSecondaryOf(term) == true
+            ? record.Primary
+            : null;
 
     /// <summary>A primary that was restored from a backup does not know the generation of the newer copy, so it refuses to serve.</summary>
     private static string ContentFor(VolumeInput input, ObservedReplica primary, ObservedReplica? inSync) =>

@@ -1,5 +1,9 @@
+using System.Net;
+using System.Net.Sockets;
+using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Nbd.Client;
 using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
@@ -197,6 +201,82 @@ public sealed class RecordTests
         volume.Intent = VolumeIntent.None with { Resync = former };
         await volume.UntilProtectedAsync();
         await Guest.ExpectAsync(volume.GuestUri(), 0x45);
+    }
+
+    [Fact]
+    public async Task A_restored_record_whose_revision_has_caught_up_is_detected_by_its_term()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        (string former, string successor) = (volume.Record.Primary, volume.Record.Secondary);
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await volume[former].KillAsync();
+        await volume.UntilAsync(r => r.Seen.StatusOf(successor) is { State: ReplicaState.Degraded }, "the successor serves");
+        await Guest.WriteAsync(volume.GuestUri(), 0x45);
+        long revision = volume.Record.Revision;
+        await volume[successor].KillAsync();
+
+        await File.WriteAllBytesAsync(volume.Records.Path, backup);
+        await Task.WhenAll(volume[former].StartAsync(), volume[successor].StartAsync());
+        await Eventually.TrueAsync(() => volume.Record.Revision >= revision, "the former primary has raised the revision");
+        await volume.RestartControlPlaneAsync();
+
+        await volume.UntilAsync(r => r.Plan is { State: VolumeState.RecordLost, Consent: not null }, "the user is asked");
+        volume.Intent = VolumeIntent.None with { Failover = new(1, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected again");
+        volume.Record.Primary.ShouldBe(successor);
+        await Guest.ExpectAsync(volume.GuestUri(), 0x45);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_guest_continues_if_the_record_is_lost_or_restored_before_the_promotion_of_a_switchover(bool isLost)
+    {
+        // Only a guest's agent uses these addresses, to reach a primary on the other node.
+        using TcpListener peer = new(IPAddress.Loopback, 0);
+        peer.Start();
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(
+            arguments: ["--peer-address", $"node-a={peer.LocalEndpoint}", "--peer-address", $"node-b={peer.LocalEndpoint}"]);
+        VolumeOutcome first = await volume.UntilProtectedAsync();
+        VolumeRecord before = volume.Record;
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(volume.GuestUri());
+        (await guest.WriteAsync(0, Enumerable.Repeat<byte>(0x42, 1 << 20).ToArray(), default)).ShouldBe(BlockStatus.Ok);
+
+        VolumeAction release = new VolumeAction.HoldWrites(before.Primary, 1);
+        (await volume.Executor().DoAsync(release, first.Seen, CancellationToken.None)).Done.ShouldBeTrue();
+        Task<BlockStatus> flush = guest.FlushAsync().AsTask();
+        VolumeRecord swapped = volume.Records.TryReplace(before, before.TakenOver(before.Secondary, SecondaryState.InSync)).Current!;
+
+        // The target reads the record for this check.
+        VolumeAction check = new VolumeAction.CheckCandidate(before.Secondary, 2, RecoveryPoint.LatestWrite);
+        (await volume.Executor().DoAsync(check, first.Seen, CancellationToken.None)).Done.ShouldBeTrue();
+        (await volume[before.Secondary].FindStatusAsync(VolumeFixture.Uid))!.RecordRevision.ShouldBe(swapped.Revision);
+        await Eventually.TrueAsync(peer.Pending, "the guest's agent tries the target");
+        peer.Stop();
+        volume.Records.Delete();
+        await (isLost ? Task.CompletedTask : File.WriteAllBytesAsync(volume.Records.Path, backup));
+        await volume.RestartControlPlaneAsync();
+
+        await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected && flush.IsCompleted, "protected, and the guest continues");
+        (await flush).ShouldBe(BlockStatus.Ok);
+        (volume.Record.Term, volume.Record.Primary).ShouldBe((1, before.Primary));
+        await Guest.ExpectAsync(volume.GuestUri(), 0x42);
+    }
+
+    [Fact]
+    public async Task A_former_primary_whose_directory_was_deleted_is_rebuilt_at_once()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x42);
+
+        Directory.Delete(Path.Combine(volume[volume.Record.Primary].PoolDirectory, VolumeFixture.Uid), recursive: true);
+        volume.Intent = VolumeIntent.None with { Failover = new(1) };
+
+        await volume.UntilAsync(r => r.Status is { Term: 2, Phase: VolumePhase.Protected }, "protected again");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x42);
     }
 
     [Fact]

@@ -230,6 +230,52 @@ public sealed class RecordRecoveryTests
             });
     }
 
+    [Theory]
+    [InlineData("edited", "g1")]
+    [InlineData("r1", "edited")]
+    public void An_edit_of_the_ID_or_the_content_does_not_become_the_known_record(string id, string content)
+    {
+        VolumeRecord known = Given.Record() with { RecordId = "r1", Content = "g1", Initialized = true, Revision = 12 };
+        VolumeInput input = Given.Input(known with { RecordId = id, Content = content }, Primary, Secondary) with { NewestRecord = known };
+
+        input.KnownRecord.ShouldBe(known);
+        Replaced(input).ShouldBe(known with { Revision = 13 });
+    }
+
+    [Fact]
+    public void An_ID_that_was_edited_before_the_control_plane_started_is_replaced_by_that_of_the_replicas()
+    {
+        VolumeRecord edited = Given.Record() with { RecordId = "edited", Initialized = true, Revision = 12 };
+
+        Replaced(Given.Input(edited, Primary, Secondary) with { NewestRecord = edited }).RecordId.ShouldBe("r1");
+    }
+
+    [Fact]
+    public void The_repair_of_an_edit_does_not_undo_Stale()
+    {
+        VolumeRecord known = Given.Record() with { RecordId = "r1", Content = "g1", Initialized = true, Revision = 12 };
+        VolumeRecord stored = known with { Content = "g0", SecondaryState = SecondaryState.Stale };
+
+        Replaced(Given.Input(stored, Primary, Secondary) with { NewestRecord = known })
+            .ShouldBe(known with { SecondaryState = SecondaryState.Stale, Revision = 13 });
+    }
+
+    [Fact]
+    public void A_released_primary_is_reopened_under_a_restored_record_only_if_its_secondary_reports_the_same_term()
+    {
+        VolumeRecord old = Given.Record() with { RecordId = "r1", Initialized = true, Revision = 8 };
+        bool Reopens(ObservedReplica other) =>
+            VolumePlanner.Plan(Given.Input(old, Given.Empty("node-a"), other) with { HighestRevision = 9 })
+                .Actions.OfType<VolumeAction.PreparePrimary>().Any();
+
+        Reopens(Secondary).ShouldBeTrue();
+        Reopens(Secondary with { HighestTerm = 8 }).ShouldBeFalse();
+        Reopens(Given.Silent("node-b", 60)).ShouldBeFalse();
+    }
+
+    private static VolumeRecord Replaced(VolumeInput input) =>
+        VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
+
     private static string ForcedPrimary(ObservedReplica a, ObservedReplica b) =>
         Given.Plan(null, a, b, intent: new() { Failover = new FailoverRequest(7, null, Given.Uid, AcceptDataLoss: true) })
             .Actions.OfType<VolumeAction.CreateRecord>().Single().Record.Primary;
