@@ -41,7 +41,8 @@ internal static class AgentCommands
                 return ExitCode.Ok;
             }
 
-            layout.Create(state.Nodes, state.Pools);
+            layout.Create();
+            layout.CreateNode(process.Node, state.Pools);
             process.Start(AgentBinary.Find(), state);
             await process.WaitUntilAnsweringAsync(token);
             Console.WriteLine($"the agent of {process.Node} answers (pid {process.Pid})");

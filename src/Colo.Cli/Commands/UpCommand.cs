@@ -42,6 +42,13 @@ internal static class UpCommand
         {
             // Another `up` may have added a volume meanwhile.
             LocalState? known = LocalState.Load(layout);
+            if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
+            {
+                // New volumes would be empty, under the sockets of the former ones.
+                throw new CommandException(ExitCode.Failed,
+                    $"{layout.State} is missing, but {leftover} belongs to a volume. Restore state.json, or use another --dir");
+            }
+
             state = Merge(layout, known, manifests, restart);
             bool hasNewPool = known is not null && state.Pools.Except(known.Pools, StringComparer.Ordinal).Any();
             await StartAsync(layout, state, binary, foreground, hasNewPool, token);
@@ -94,7 +101,7 @@ internal static class UpCommand
         LocalLayout layout, LocalState state, string binary, bool foreground, bool hasNewPool, CancellationToken token)
     {
         BackgroundProcess loop = new(layout.ControlPid, layout.ControlLog);
-        layout.Create(state.Nodes, state.Pools);
+        layout.Create();
         bool wasRunning = loop.Pid is not null;
         if (wasRunning)
         {
@@ -102,25 +109,31 @@ internal static class UpCommand
             await loop.StopAsync(TimeSpan.FromSeconds(10), CancellationToken.None);
         }
 
+        List<string> failures;
         try
         {
             state.Save(layout);
-            await StartAgentsAsync(layout, state, binary, hasNewPool, token);
+            failures = await StartAgentsAsync(layout, state, binary, hasNewPool, token);
         }
-        catch (Exception) when (wasRunning)
+        catch (Exception) when (wasRunning || (!token.IsCancellationRequested && File.Exists(layout.State)))
         {
             // The existing volumes still need their failovers.
             StartLoop(loop, layout);
             throw;
         }
 
+        // The loop runs even if an agent has failed, so that the other node can take over.
         if (foreground)
         {
+            failures.ForEach(Console.Error.WriteLine);
             BackgroundProcess.WritePidFile(layout.ControlPid, Environment.ProcessId);
+            return;
         }
-        else
+
+        StartLoop(loop, layout);
+        if (failures.Count > 0)
         {
-            StartLoop(loop, layout);
+            throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, failures));
         }
     }
 
@@ -219,27 +232,48 @@ internal static class UpCommand
         }
     }
 
-    private static async Task StartAgentsAsync(
+    /// <summary>Waits only for the agents that it starts, because the control loop handles one that hangs.</summary>
+    /// <returns>One message for each node that failed.</returns>
+    private static async Task<List<string>> StartAgentsAsync(
         LocalLayout layout, LocalState state, string binary, bool hasNewPool, CancellationToken token)
     {
-        List<AgentProcess> processes = [.. state.Agents.Select(a => new AgentProcess(layout, a))];
-        foreach (AgentProcess process in processes.Where(p => hasNewPool && p.Pid is not null))
+        List<Task<string?>> starts = [];
+        foreach (AgentProcess process in state.Agents.Select(a => new AgentProcess(layout, a)))
         {
             // An agent reads its pools only at startup. Restart one at a time, so that each volume keeps a running replica.
-            Console.Error.WriteLine($"the agent of {process.Node} is restarted, because there is a new storage pool");
-            await process.StopAsync(token);
-            process.Start(binary, state);
-            await process.WaitUntilAnsweringAsync(token);
+            bool restarts = hasNewPool && process.Pid is not null;
+            starts.Add(TryStartAsync(process, restarts));
+            if (restarts && await starts[^1] is not null)
+            {
+                hasNewPool = false;
+            }
         }
 
-        foreach (AgentProcess process in processes.Where(p => p.Pid is null))
-        {
-            process.Start(binary, state);
-        }
+        return [.. (await Task.WhenAll(starts)).OfType<string>()];
 
-        foreach (AgentProcess process in processes)
+        async Task<string?> TryStartAsync(AgentProcess process, bool restarts)
         {
-            await process.WaitUntilAnsweringAsync(token);
+            try
+            {
+                layout.CreateNode(process.Node, state.Pools);
+                if (restarts)
+                {
+                    Console.Error.WriteLine($"the agent of {process.Node} is restarted, because there is a new storage pool");
+                    await process.StopAsync(token);
+                }
+
+                if (process.Pid is null)
+                {
+                    process.Start(binary, state);
+                    await process.WaitUntilAnsweringAsync(token);
+                }
+
+                return null;
+            }
+            catch (Exception e) when (e is CommandException or IOException or UnauthorizedAccessException)
+            {
+                return e.Message;
+            }
         }
     }
 

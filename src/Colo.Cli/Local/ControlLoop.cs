@@ -66,20 +66,21 @@ public sealed class ControlLoop : IDisposable
     {
         foreach (LocalVolume volume in state.Volumes.Where(v => !loops.ContainsKey(v.Name)))
         {
-            VolumeLoop loop = new(layout, volume, polled, intent => SaveIntent(volume.Name, intent), time, log)
+            VolumeLoop loop = new(layout, volume, polled, intent => Save(volume.Name, v => v with { Intent = intent }), time, log)
             {
                 Source = state.SourceOf(volume.Manifest),
+                SaveHolders = holders => Save(volume.Name, v => v with { Holders = holders }),
             };
             loops.Add(volume.Name, loop);
             running.Add(loop.RunAsync(token));
         }
     }
 
-    private void SaveIntent(string name, VolumeIntent intent)
+    private void Save(string name, Func<LocalVolume, LocalVolume> change)
     {
         lock (stateLock)
         {
-            LocalState next = state with { Volumes = [.. state.Volumes.Select(v => v.Name == name ? v with { Intent = intent } : v)] };
+            LocalState next = state with { Volumes = [.. state.Volumes.Select(v => v.Name == name ? change(v) : v)] };
             next.Save(layout);
             state = next;
         }

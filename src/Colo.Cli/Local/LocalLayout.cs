@@ -86,20 +86,27 @@ public sealed class LocalLayout
         }
     }
 
-    public void Create(IEnumerable<string> nodes, IEnumerable<string> pools)
+    public void Create()
     {
         Directories.Create(Root);
         RequireOwn();
-        foreach (string directory in new[] { Run, MemoryBuffers, Records }.Concat(nodes.Select(Node)))
+        foreach (string directory in new[] { Run, MemoryBuffers, Records })
         {
             PrivateDirectory.Create(directory);
         }
+    }
 
-        foreach (string pool in nodes.SelectMany(node => pools.Select(pool => Pool(node, pool))))
+    public void CreateNode(string node, IEnumerable<string> pools)
+    {
+        foreach (string directory in pools.Select(pool => Pool(node, pool)).Prepend(Node(node)))
         {
-            PrivateDirectory.Create(pool);
+            PrivateDirectory.Create(directory);
         }
     }
+
+    /// <summary>Returns the path of some disk or record, or null.</summary>
+    public string? FindVolumeFile(IEnumerable<string> nodes) =>
+        nodes.SelectMany(node => Files(Node(node), "disk.raw")).Concat(Files(Records, "*.json")).FirstOrDefault();
 
     public void RemoveAll(IEnumerable<string> nodes)
     {
@@ -120,6 +127,10 @@ public sealed class LocalLayout
             Directory.Delete(Root);
         }
     }
+
+    private static IEnumerable<string> Files(string directory, string pattern) => Directory.Exists(directory)
+        ? Directory.EnumerateFiles(directory, pattern, new EnumerationOptions { RecurseSubdirectories = true })
+        : [];
 
     private static string ShortDirectory(string mark)
     {

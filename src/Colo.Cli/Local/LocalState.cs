@@ -16,6 +16,12 @@ public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIn
 
     /// <summary>The size before the first change of spec.size. Null if there was none.</summary>
     public ByteQuantity? FirstSize { get; init; }
+
+    /// <summary>
+    /// The nodes that have had a replica, like the finalizers in Kubernetes. If the record is lost, an empty pool there counts as not
+    /// mounted. Null if there was none.
+    /// </summary>
+    public IReadOnlyList<string>? Holders { get; init; }
 }
 
 /// <summary>The content of state.json. It is replaced atomically and survives a power cut.</summary>

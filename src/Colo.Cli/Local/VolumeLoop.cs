@@ -14,6 +14,7 @@ public sealed class VolumeLoop
     private readonly SemaphoreSlim wake = new(0);
     private readonly Lock requestLock = new();
     private readonly TimeProvider time;
+    private readonly TaskCompletionSource observed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private LocalVolume volume;
     private VolumeRecord? lastRecord;
     private Pending? pending;
@@ -39,6 +40,9 @@ public sealed class VolumeLoop
 
     /// <summary>The volume that spec.source names, if any.</summary>
     public SourceVolume? Source { get; init; }
+
+    /// <summary>Stores <see cref="LocalVolume.Holders"/>.</summary>
+    public required Action<IReadOnlyList<string>> SaveHolders { get; init; }
 
     public VolumeEvents Events { get; }
 
@@ -66,23 +70,27 @@ public sealed class VolumeLoop
     }
 
     /// <summary>Sets the intent of one request and waits for its outcome.</summary>
-    /// <remarks>A forced failover replaces a pending request. Any failover replaces one whose promotion has not ended.</remarks>
+    /// <remarks>A forced failover replaces a pending request. Any failover replaces one that has already changed the record.</remarks>
     public async Task<SettledRequest> RequestAsync(
         RequestVerb verb, Func<VolumeIntent, ReplicatedVolumeStatus, VolumeIntent> change, CancellationToken token)
     {
         TaskCompletionSource<SettledRequest> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        // A request takes the term and the nodes from the status.
+        await observed.Task.WaitAsync(token);
         lock (requestLock)
         {
             // The new time must not renew a request that a killed loop left behind.
-            VolumeIntent next = change(volume.Intent.OnlyStarted(lastRecord), Latest.Status!) with { RequestedAt = time.GetUtcNow() };
+            VolumeIntent started = volume.Intent.OnlyStarted(lastRecord);
+            VolumeIntent next = change(started, Latest.Status!) with { RequestedAt = time.GetUtcNow() };
             bool isForced = verb == RequestVerb.Failover && next.Failover is { AcceptDataLoss: true };
-            bool isRetry = verb == RequestVerb.Failover && lastRecord?.Term > volume.Intent.Failover?.OfTerm;
+            bool isRetry = verb == RequestVerb.Failover && (started.Failover is not null || started.SwitchOverTo is not null);
             if (pending is not null && !isForced && !isRetry)
             {
                 return new(verb, false, $"a {pending.Verb.ToString().ToLowerInvariant()} of {Name} is in progress");
             }
 
-            next = isForced ? next with { SwitchOverTo = null } : next;
+            next = verb == RequestVerb.Failover ? next with { SwitchOverTo = null } : next;
             if (TrySave(next) is { } fault)
             {
                 return new(verb, false, $"the request could not be saved: {fault}");
@@ -101,19 +109,45 @@ public sealed class VolumeLoop
     internal async Task<VolumeOutcome> ReconcileAsync(CancellationToken token)
     {
         RetrySave();
-        ReconcileRequest request = new(Latest, volume.Intent) { GuestSocket = layout.GuestSocket(Name), SourceVolume = Source };
+        ReconcileRequest request = new(Latest, volume.Intent)
+        {
+            GuestSocket = layout.GuestSocket(Name), SourceVolume = Source, Holders = volume.Holders ?? [],
+        };
         VolumeObservation seen = await reconciler.ObserveAsync(request, token);
+        AddHolders(seen);
         request = request with { Intent = DropExpired(request.Intent, seen.Record) };
         ReconcileDecision decision = await reconciler.PlanAsync(request, seen, token);
 
         Publish(decision.Status, decision.Seen, [decision.StateEvent]);
         Settle(request.Intent, decision.Settled);
+        observed.TrySetResult();
 
         VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, token);
 
         Publish(outcome.Status, outcome.Seen, outcome.Events);
         Settle(request.Intent, outcome.Settled);
         return outcome;
+    }
+
+    private void AddHolders(VolumeObservation seen)
+    {
+        lock (requestLock)
+        {
+            IReadOnlyList<string> known = volume.Holders ?? [];
+            string[] holders = [.. known.Union(seen.Replicas.Where(r => r.Serves || r.Connected).Select(r => r.Node))];
+            try
+            {
+                if (holders.Length > known.Count)
+                {
+                    SaveHolders(holders);
+                    volume = volume with { Holders = holders };
+                }
+            }
+            catch (IOException e)
+            {
+                Events.Add(new("SaveFailed", e.Message, IsWarning: true)); // the next reconcile retries
+            }
+        }
     }
 
     /// <param name="read">The intent that the reconcile read before it observed the volume. A newer one stays pending.</param>

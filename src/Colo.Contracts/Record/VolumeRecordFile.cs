@@ -76,7 +76,8 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             using FileStream file = new(Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
             if (file.Length > MaxRecordBytes)
             {
-                throw new InvalidDataException($"{Path}: {file.Length} bytes, at most {MaxRecordBytes}");
+                throw new InvalidDataException(
+                    $"{Path}: {file.Length} bytes, at most {MaxRecordBytes}. If you delete the file, the record is rebuilt");
             }
 
             content = new byte[file.Length];
@@ -87,14 +88,19 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
             return null;
         }
 
+        VolumeRecord record;
         try
         {
-            return Parse(content);
+            record = Parse(content);
         }
         catch (InvalidDataException) when (DamagedCountsAsLost && !IsSealed(content) && !HasNewerFormat(content))
         {
             return null;
         }
+
+        return record.Uid == uid ? record
+            : DamagedCountsAsLost ? null
+            : throw new InvalidDataException($"{Path}: holds the record of volume {record.Uid}");
     }
 
     public RecordChange TryCreate(VolumeRecord first)
@@ -173,9 +179,8 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         try
         {
             RequireSeal(content, Path);
-            VolumeRecord record = JsonSerializer.Deserialize(content, VolumeRecordJson.Default.VolumeRecord)
+            return JsonSerializer.Deserialize(content, VolumeRecordJson.Default.VolumeRecord)
                 ?? throw new InvalidDataException($"{Path}: the file contains null instead of a record");
-            return record.Uid == uid ? record : throw new InvalidDataException($"{Path}: holds the record of volume {record.Uid}");
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
         {

@@ -301,6 +301,43 @@ public sealed class LocalTests
     }
 
     [Fact]
+    public async Task Up_reports_a_node_that_cannot_start_and_the_other_takes_over()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        await local.SignalLoopAsync("KILL");
+        (await local.LocalAsync("stop-agent", "node-a", "--kill")).EnsureSuccess();
+        string pool = new LocalLayout(local.State).Pool("node-a", "default");
+        Directory.Delete(pool, recursive: true);
+        await File.WriteAllTextAsync(pool, "not a directory");
+
+        ToolResult up = await local.LocalAsync("up");
+
+        up.ExitCode.ShouldBe(1);
+        up.Error.ShouldContain(pool);
+        await local.WaitAsync("--serving", "--primary", "node-b");
+    }
+
+    [Fact]
+    public async Task No_empty_volume_replaces_one_whose_state_file_is_lost_or_whose_record_and_pools_are_missing()
+    {
+        await using LocalInstallation local = new();
+        await local.UpAsync();
+        (await local.LocalAsync("down", "--keep-data")).EnsureSuccess();
+        LocalLayout layout = new(local.State);
+
+        File.Move(layout.State, local.Manifest + ".state");
+        (await local.LocalAsync("up", "-f", local.Manifest)).Error.ShouldContain("state.json is missing");
+        File.Move(local.Manifest + ".state", layout.State);
+
+        Array.ForEach([layout.Records, layout.Node("node-a"), layout.Node("node-b")], path => Directory.Delete(path, recursive: true));
+        await local.LocalAsync("up", "--timeout", "0s");
+        await Eventually.TrueAsync(
+            async () => (await local.LocalAsync("status", "-o", "json")).Output.Contains("check that the pools are mounted"),
+            "the status asks for the pools");
+    }
+
+    [Fact]
     public async Task Two_volumes_of_one_file_live_side_by_side_and_down_leaves_nothing()
     {
         LocalInstallation local = new();

@@ -25,7 +25,7 @@ public sealed class VolumeLoopTests : IDisposable
             Spec = new ReplicatedVolumeSpec { Size = ByteQuantity.FromGibibytes(1) },
         };
         PolledAgents agents = new(new Dictionary<string, AgentConnection>(), time);
-        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, Save, time, new FullLog());
+        loop = new(layout, new("v", manifest, VolumeIntent.None), agents, Save, time, new FullLog()) { SaveHolders = _ => { } };
     }
 
     public void Dispose() => directory.Dispose();
@@ -79,6 +79,52 @@ public sealed class VolumeLoopTests : IDisposable
         isFull = false;
         await ReconcileAsync();
         saved.Failover.ShouldBeNull();
+    }
+
+    [Fact]
+    public async Task A_failover_replaces_a_switchover_that_has_changed_the_record()
+    {
+        VolumeRecord first = await StartAsync(SecondaryState.InSync);
+        Task<SettledRequest> switchover = loop.RequestAsync(
+            RequestVerb.Switchover, (intent, _) => intent with { SwitchOverTo = "b" }, CancellationToken.None);
+        records.TryReplace(first, first.TakenOver("b", SecondaryState.InSync));
+        await ReconcileAsync();
+
+        _ = FailOverAsync(new(2));
+
+        saved.ShouldBe(new VolumeIntent { Failover = new(2), RequestedAt = time.Now });
+        (await switchover).Message.ShouldContain("replaced");
+    }
+
+    [Fact]
+    public async Task A_request_before_the_first_reconcile_gets_the_term_of_the_record()
+    {
+        TaskCompletionSource<long> term = new();
+        _ = loop.RequestAsync(
+            RequestVerb.Failover,
+            (intent, status) =>
+            {
+                term.SetResult(status.Term);
+                return intent;
+            },
+            CancellationToken.None);
+
+        await StartAsync(SecondaryState.InSync);
+
+        (await term.Task).ShouldBe(1);
+    }
+
+    [Fact]
+    public async Task The_record_of_another_volume_is_replaced()
+    {
+        VolumeRecord first = await StartAsync(SecondaryState.Stale);
+        VolumeRecordFile other = new(directory.File("other"), "w");
+        other.TryCreate(new("w", 5, "b", "a", SecondaryState.InSync));
+        File.Copy(other.Path, records.Path, overwrite: true);
+
+        await ReconcileAsync();
+
+        records.Read().ShouldBe(first with { Revision = 2 });
     }
 
     [Theory]
