@@ -216,7 +216,7 @@ public static class VolumePlanner
     /// </summary>
     private static VolumePlan PlaceAgain(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
-        string reason = $"{diagnosis.Verdict.Reason}; the volume holds no data yet";
+        string reason = $"{diagnosis.Verdict.Reason}. The volume holds no data yet";
         bool MayHaveReplica(NodeFacts node) => node.Name == record.Primary || input.Holders.Contains(node.Name);
         NodeFacts[] nodes = [.. input.Candidates!.Select(n => n.AgentAnswers && MayHaveReplica(n) ? n with { Excluded = true } : n)];
 

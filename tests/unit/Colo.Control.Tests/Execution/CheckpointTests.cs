@@ -69,7 +69,7 @@ public sealed class CheckpointTests
         await Guest.WriteAsync(volume.GuestUri(), 0xbb);
         AgentUnderTest primary = volume[volume.Record.Primary];
 
-        ByteQuantity larger = ByteQuantity.FromMebibytes(32);
+        ByteQuantity larger = new(32 << 20);
         volume.Volume = volume.Volume with
         {
             Spec = volume.Volume.Spec with { Size = larger, Failover = volume.Volume.Spec.Failover with { Policy = FailoverMode.Manual } },

@@ -8,7 +8,7 @@ public sealed class OlderContentTests
     public async Task The_status_says_when_a_resync_drops_the_older_content_of_the_secondary()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
-        Change(spec => spec with { Buffer = spec.Buffer with { SizeLimit = ByteQuantity.FromMebibytes(4) } });
+        Change(spec => spec with { Buffer = spec.Buffer with { SizeLimit = new ByteQuantity(4 << 20) } });
         await volume.UntilAsync(
             r =>
             {
