@@ -8,7 +8,7 @@
 #   POINTS=2000               powercut: random power cuts for each recording
 #   FUZZ_SECONDS=60           fuzz
 #   ROUNDS=20 SEED=7          chaos
-#   FROM=COMMIT               upgrade: the older version
+#   FROM=COMMIT               upgrade, e2e: the older version
 #   SCENARIO='*drained*'      e2e: only these scenarios
 #   BENCH='--full'            bench: arguments
 #   SCALE='--volumes 200'     scale: arguments
@@ -32,11 +32,11 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 
-export CONFIGURATION TESTS FILTER JOBS SCENARIO
+export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos memory upgrade scale images manifests crds e2e clean
+.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos memory upgrade kubevirt scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -53,7 +53,7 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: faults simulate powercut fuzz chaos memory upgrade e2e ## All long runs except scale and bench (root)
+verify: faults e2e upgrade kubevirt memory simulate powercut fuzz chaos ## All long runs except scale and bench (root)
 
 faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
 	@TESTS=faults JOBS=3 eng/test.sh
@@ -93,6 +93,9 @@ memory: build ## Use claims on an emulated node: without free memory, and on an 
 
 upgrade: deps build ## Let this version adopt a volume that an older commit has created
 	@eng/upgrade.sh $(FROM)
+
+kubevirt: ## Check the documented VirtualMachine against KubeVirt's API (needs npm)
+	@eng/kubevirt.sh
 
 scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net10.0/colo-scale $(SCALE)

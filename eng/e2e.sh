@@ -12,6 +12,7 @@
 #   eng/e2e.sh again      runs them on the cluster that KEEP=1 left, and leaves it again
 #
 #   SCENARIO='*Drain*'    only these (repeatable patterns, separated by spaces)
+#   FROM=COMMIT           starts with the images of that commit, so that an upgrade scenario changes between two builds
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
 #   CONFIGURATION         Release (default) or Debug
 set -euo pipefail
@@ -48,6 +49,19 @@ load_images() {
       tests/cluster/node.sh sh "$node" ctr -n k8s.io images tag "localhost/colo-$role:e2e" "localhost/colo-$role:e2e-next" >/dev/null
     done
   done
+  [[ -z ${FROM:-} ]] || load_older_images
+}
+
+# They replace the first tag.
+load_older_images() {
+  local tree=$PWD/artifacts/upgrade/$FROM
+  if [[ ! -e $tree/images/agent.tar ]]; then
+    mkdir -p "$tree"
+    git archive "$FROM" | tar -x -C "$tree"
+    "$tree/eng/e2e.sh" publish
+    "$tree/tests/cluster/images.sh" project "$tree/images"
+  fi
+  tests/cluster/load.sh "$tree"/images/{operator,agent}.tar
 }
 
 # The chart as it is, but for where the images are, and for a deletion that does not wait five minutes for a dead node.

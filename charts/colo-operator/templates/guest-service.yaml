@@ -10,8 +10,8 @@ spec:
   selector:
     {{- include "colo-operator.selectorLabels" . | nindent 4 }}
     app.kubernetes.io/component: agent
-  # The connections of one guest must reach one agent. A connection that writes makes the older ones on other nodes fail.
-  sessionAffinity: ClientIP
+  # A guest reaches the agent of its own node. A connection to another node would hang for minutes if that node died.
+  internalTrafficPolicy: Local
   ports:
     - {name: nbd, port: {{ .Values.agent.ports.guest }}, targetPort: guest, protocol: TCP}
 {{- end }}

@@ -67,7 +67,12 @@ public sealed class KubeCluster : IDisposable
         string image = await kubectl.OutputAsync(
             "-n", ClusterSettings.Namespace, "get", ClusterSettings.AgentSet, "-o", "jsonpath={..containers[0].image}");
         string tag = image.Contains(":e2e-next", StringComparison.Ordinal) ? "e2e" : "e2e-next";
-        await RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", $"image.tag={tag}");
+        await SetValueAsync($"image.tag={tag}");
+    }
+
+    internal async Task SetValueAsync(string assignment)
+    {
+        await RunAsync("helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", assignment);
         await RolledOutAsync();
     }
 

@@ -52,6 +52,26 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
+    /// <summary>The last agent takes its device from a keeper that got it only from the agent before.</summary>
+    [Fact]
+    public Task Claim_whose_processes_are_all_killed_one_by_one() => WithDatabaseAsync(async (claim, client, node) =>
+    {
+        Node secondary = Cluster.NodeOf(await claim.FieldAsync("status.currentSecondary"));
+        (Node, string)[] victims = [(secondary, "colo-agent.dll"), (node, "colo-keeper.dll"), (node, "colo-agent.dll")];
+        foreach ((Node host, string program) in victims)
+        {
+            string[] former = await host.PidsAsync(program);
+            await host.SignalAsync("KILL", program);
+            await Poll.UntilAsync($"{program} is back", async () => (await host.PidsAsync(program)).Except(former).Any() ? null : "not yet");
+            await Cluster.HealthyAsync();
+            await claim.WaitProtectedAsync();
+            await client.WaitForCommitsAsync();
+            Measurements.Add($"longest pause up to {program} on {host.Name}", client.LongestPause);
+        }
+
+        client.Errors.ShouldBe(0);
+    });
+
     /// <summary>Uses XFS, because ext4 grows only with CAP_SYS_RESOURCE, which a test machine may lack.</summary>
     [Fact]
     public async Task Claim_that_grows_while_it_writes()
