@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds artifacts/runtime: a copy of the .NET runtime in which the framework, the packages and the product are one ReadyToRun image.
-# Programs use it if DOTNET_ROOT names it. The tests start about a thousand processes, and each would compile the same methods again.
+# Programs use it if DOTNET_ROOT names it. The tests start hundreds of processes, and each would compile the same methods again.
 # Separate images save much less, because generic code that spans assemblies, such as every async method, fits in none of them.
 #
 #   eng/precompile.sh           builds it, unless it matches the built programs

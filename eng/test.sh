@@ -10,7 +10,7 @@ configuration=${CONFIGURATION:-Release}
 jobs=${JOBS:-4}
 filter=${FILTER:-}
 results=artifacts/test
-# The tests start about a thousand processes that live for seconds. These settings save the CPU time that their runtimes would spend
+# The tests start hundreds of processes that live for seconds. These settings save the CPU time that their runtimes would spend
 # on optimizing code, on spinning in idle threads and on collecting garbage. The cluster scenarios run with the defaults.
 export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x4000 DOTNET_EnableWriteXorExecute=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
 export DOTNET_EnableDiagnostics=0 GOGC=400
@@ -19,13 +19,13 @@ limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=2700 repeat_seconds=300
 # These start first, so that none of them runs alone at the end.
-readonly slowest=(Colo.{Operator,Agent,Control,Simulation,Cli,EndToEnd,Kubernetes,Kubectl}.Tests)
+readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
 
 select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,EndToEnd,CsiNode}.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Control,EndToEnd,CsiNode,Fuse}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -49,7 +49,7 @@ run_project() {
   [[ -n ${TESTS:-}$filter ]] || arguments+=(-trait- Run=faults)
   [[ ${TESTS:-} != faults || -d tests/faults/$name ]] || arguments+=(-trait Run=faults)
   # Their tests mostly wait for timeouts. With one test for each of two cores, they would end long after the others.
-  [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 1.5x)
+  [[ $name != Colo.Operator.Tests && $name != Colo.Agent.Tests ]] || arguments+=(-maxThreads 2x)
   rm -f "$results/$name".{json,log,sum}
   timeout --kill-after=10 "$limit" "$(executable_of "$name")" -noColor -noLogo -result-ctrf "$results/$name.json" "${arguments[@]}" \
     >"$results/$name.log" 2>&1 </dev/null || code=$?

@@ -18,11 +18,14 @@ public sealed class TakeoverTests : IDisposable
 
     public void Dispose() => directory.Dispose();
 
-    [Fact]
-    public async Task Twenty_kills_under_load_cause_no_error_and_lose_no_block()
+    [Fact, Trait("Run", "faults")]
+    public Task Twenty_kills_under_load_cause_no_error_and_lose_no_block() => Kills_under_load_cause_no_error_and_lose_no_block(times: 20);
+
+    [Theory, InlineData(4)]
+    public async Task Kills_under_load_cause_no_error_and_lose_no_block(int times)
     {
         await using ServedDisk disk = await ServedDisk.StartAsync(directory.Path, 64 * Mebibyte);
-        await ReplaceUnderLoadAsync(disk, times: 20, kill: true, disk.Device, "--direct=1", "--iodepth=32", "--ioengine=libaio");
+        await ReplaceUnderLoadAsync(disk, times, kill: true, disk.Device, "--direct=1", "--iodepth=32", "--ioengine=libaio");
     }
 
     [Fact]

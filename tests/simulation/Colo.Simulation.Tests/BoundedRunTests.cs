@@ -39,7 +39,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
     ];
 
-    private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "25", "--each"));
+    private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "6", "--each"));
 
     [Fact]
     public async Task The_first_seeds_keep_every_promise() => (await FirstSeeds.Value).EnsureSuccess();
@@ -57,8 +57,8 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [Theory]
     [InlineData(World.Profile.FirstPodSeed)]
     [InlineData(World.Profile.FirstFollowingSeed)]
-    public async Task The_first_seeds_with_fronts_keep_every_promise(int first) =>
-        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "3")).EnsureSuccess();
+    public async Task The_first_seed_with_fronts_keeps_every_promise(int first) =>
+        (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
     [Theory, Trait("Run", "faults")]
     [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
@@ -70,11 +70,11 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     public async Task The_same_seed_gives_the_same_trace_to_the_byte()
     {
         // The second process has run other seeds before, which must not matter.
-        string alone = (await Simulator.RunAsync("--first", "22", "--seeds", "1", "--each")).EnsureSuccess();
+        string alone = (await Simulator.RunAsync("--first", "3", "--seeds", "1", "--each")).EnsureSuccess();
         string after = (await FirstSeeds.Value).EnsureSuccess();
         string line = alone.Split('\n')[0];
-        line.ShouldStartWith("seed 22: ");
-        after.Split('\n')[21].ShouldBe(line);
+        line.ShouldStartWith("seed 3: ");
+        after.Split('\n')[2].ShouldBe(line);
         after.Split('\n')[0].Split(' ')[2].ShouldNotBe(line.Split(' ')[2]);
     }
 

@@ -7,7 +7,8 @@ namespace Colo.Control.Tests.Planning;
 /// Runs random histories of kills, freezes, cut links, writes, requests and reconciler crashes against the model. The model throws if an
 /// invariant is violated. CsCheck prints the seed and the shortest failing history.
 /// </summary>
-public sealed class ModelProperties
+/// <param name="histories">Number of histories for each claim. The two claims about lost writes get twice as many.</param>
+public abstract class ModelProperties(int histories)
 {
     private enum What
     {
@@ -56,11 +57,11 @@ public sealed class ModelProperties
 
     [Fact]
     public void No_history_makes_two_primaries_of_one_term_or_promotes_a_copy_that_misses_writes() =>
-        Gen.Select(Gen.Bool, Event.List[1, 120]).Sample((manual, history) => Run(manual, history), iter: 20_000);
+        Gen.Select(Gen.Bool, Event.List[1, 120]).Sample((manual, history) => Run(manual, history), iter: 2 * histories);
 
     [Fact]
     public void Forced_failovers_never_make_two_primaries_of_one_term() =>
-        Gen.Select(Gen.Bool, EventOrForce.List[1, 120]).Sample((manual, history) => Run(manual, history), iter: 10_000);
+        Gen.Select(Gen.Bool, EventOrForce.List[1, 120]).Sample((manual, history) => Run(manual, history), iter: histories);
 
     [Fact]
     public void When_everything_works_again_the_volume_becomes_protected() =>
@@ -79,11 +80,11 @@ public sealed class ModelProperties
                     throw new InvalidOperationException($"stuck in {world.LastPlan!.State}: {world.LastPlan.Message}");
                 }
             },
-            iter: 10_000);
+            iter: histories);
 
     [Fact]
     public void In_a_cluster_whose_nodes_come_and_go_no_history_loses_a_write_or_the_only_copy() =>
-        Gen.Select(Gen.Bool, ClusterEvent.List[1, 150]).Sample((manual, history) => RunCluster(manual, history), iter: 20_000);
+        Gen.Select(Gen.Bool, ClusterEvent.List[1, 150]).Sample((manual, history) => RunCluster(manual, history), iter: 2 * histories);
 
     [Fact]
     public void In_a_cluster_too_the_volume_becomes_protected_when_everything_works_again() =>
@@ -102,7 +103,7 @@ public sealed class ModelProperties
                     throw new InvalidOperationException($"stuck in {world.LastPlan!.State}: {world.LastPlan.Message}");
                 }
             },
-            iter: 10_000);
+            iter: histories);
 
     private static ModelWorld RunCluster(bool manual, List<(What What, int Node)> history)
     {
@@ -179,3 +180,8 @@ public sealed class ModelProperties
 
     private static void Ask(ModelWorld world, FailoverRequest request) => world.Intent = world.Intent with { Failover = request };
 }
+
+public sealed class ShortModelProperties() : ModelProperties(histories: 1_000);
+
+[Trait("Run", "faults")]
+public sealed class LongModelProperties() : ModelProperties(histories: 10_000);
