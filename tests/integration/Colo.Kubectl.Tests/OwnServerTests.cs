@@ -4,7 +4,7 @@ using Colo.Testing.Kube;
 namespace Colo.KubectlTests;
 
 /// <summary>Tests that need their own API server: a missing CRD, an outage, and a missing or present operator Lease.</summary>
-public sealed class OwnServerTests
+public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<KubeApiServerFixture>
 {
     private static readonly TimeSpan RenewInterval = TimeSpan.FromMilliseconds(300);
 
@@ -27,13 +27,14 @@ public sealed class OwnServerTests
     [Fact]
     public async Task A_server_that_restarts_while_a_request_waits_is_waited_out_and_one_that_is_silent_is_named()
     {
-        await using KubeApiServer server = await KubeApiServer.StartAsync();
+        KubeApiServer server = own.Server;
+        string space = await own.NewNamespaceAsync();
         await server.InstallCrdAsync();
-        await ColoCluster.CreateVolumeAsync(server, "default", "db");
-        Coloctl coloctl = new(server.AdminKubeconfig, "default");
+        await ColoCluster.CreateVolumeAsync(server, space, "db");
+        Coloctl coloctl = new(server.AdminKubeconfig, space);
 
         Task<ToolResult> asking = coloctl.RunAsync("checkpoint", "db", "--timeout", "2m");
-        AnsweringOperator answering = new(server, "default", "db");
+        AnsweringOperator answering = new(server, space, "db");
         await answering.UntilAskedAsync("checkpoint");
         await server.RestartAsync();
         await answering.AnswerAsync("checkpoint", "Fulfilled", "checkpoint 13");
@@ -50,7 +51,7 @@ public sealed class OwnServerTests
     [Fact]
     public async Task Whether_an_operator_runs_is_detected_by_its_Lease_when_a_request_is_not_answered()
     {
-        await using KubeApiServer server = await KubeApiServer.StartAsync();
+        KubeApiServer server = own.Server;
         await server.InstallCrdAsync();
         await ColoCluster.CreateVolumeAsync(server, "default", "db");
         Coloctl coloctl = new(server.AdminKubeconfig, "default");

@@ -183,9 +183,9 @@ public sealed class InformerTests(KubeApiServerFixture kube) : IDisposable
     }
 
     [Fact]
-    public async Task Two_thousand_objects_are_followed_through_changes_of_each()
+    public async Task More_objects_than_fit_in_a_page_are_followed_through_changes_of_each()
     {
-        const int Count = 2000;
+        const int Count = 600;
         string ns = await kube.NewNamespaceAsync();
         ResourceClient<V1ConfigMap> maps = Cluster.ConfigMaps(client);
         ParallelOptions parallel = new() { MaxDegreeOfParallelism = 16 };

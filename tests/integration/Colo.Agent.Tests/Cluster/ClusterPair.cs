@@ -51,13 +51,23 @@ public sealed class ClusterPair : IAsyncDisposable
 
     public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
     {
+        ClusterPair pair = await PrepareAsync(server, @namespace);
+        (pair.A, pair.B) = await AgentUnderTest.BothAsync(pair.StartAgentAsync("a"), pair.StartAgentAsync("b"));
+        return pair;
+    }
+
+    public static async Task<ClusterPair> StartOnlyAAsync(KubeApiServer server, string @namespace)
+    {
+        ClusterPair pair = await PrepareAsync(server, @namespace);
+        pair.A = await pair.StartAgentAsync("a");
+        return pair;
+    }
+
+    private static async Task<ClusterPair> PrepareAsync(KubeApiServer server, string @namespace)
+    {
         await server.InstallCrdAsync();
         await server.Admin.ApplyAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal));
-        ClusterPair pair = new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
-        Task<AgentUnderTest> a = pair.StartAgentAsync("a");
-        Task<AgentUnderTest> b = pair.StartAgentAsync("b");
-        (pair.A, pair.B) = await AgentUnderTest.BothAsync(a, b);
-        return pair;
+        return new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
     }
 
     /// <param name="node">Its name.</param>
@@ -99,7 +109,7 @@ public sealed class ClusterPair : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await A.DisposeAsync();
-        await B.DisposeAsync();
+        await (B?.DisposeAsync() ?? ValueTask.CompletedTask);
         client.Dispose();
         directory.Dispose();
     }

@@ -7,6 +7,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests.Cluster;
 
 /// <summary>Two agents whose records are objects of a real API server.</summary>
+[Collection(typeof(FirstApiServer))]
 public sealed class ClusterTests(KubeApiServerFixture kube)
 {
     private static readonly CancellationToken None = CancellationToken.None;
@@ -72,7 +73,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task An_agent_in_a_cluster_rejects_a_record_in_a_file()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         using TempDirectory elsewhere = new();
         PrepareRequest request = pair.Request("disk", "v", 1, Role.Primary);
         request.Arbiter = new() { Directory = elsewhere.Path };
@@ -84,14 +85,13 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task During_an_API_outage_a_healthy_pair_keeps_writing_and_a_lost_secondary_holds_writes()
     {
-        await using KubeApiServer own = await KubeApiServer.StartAsync();
-        await using ClusterPair pair = await ClusterPair.StartAsync(own, "default");
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string uid = await pair.CreateAsync("disk");
         string guest = pair.A.GuestUri(uid);
         await using GuestWriter writer = GuestWriter.Start(
             guest, new() { Reconnect = false, ThinkTime = TimeSpan.FromMilliseconds(2) }, new WriteJournal(slots: 4096));
         await writer.WaitForWritesAsync(1);
-        await own.StopAsync();
+        await kube.Server.StopAsync();
         await writer.WaitForWritesAsync(50, "writes while the API server is away and both replicas are healthy");
         await Eventually.TrueAsync(
             async () => (await pair.A.ScrapeAsync()).Contains("colo_agent_lease_held{node=\"a\"} 0", StringComparison.Ordinal),
@@ -109,7 +109,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         // At most the writes that were answered by both before the loss was seen.
         writer.Acknowledged.ShouldBeLessThanOrEqualTo(acknowledged + 1);
 
-        await own.StartAgainAsync();
+        await kube.Server.StartAgainAsync();
         await writer.WaitForWritesAsync(50, "writes go on when the API server is back");
         VolumeRecord record = (await pair.Record("disk", uid).ReadAsync(None)).ShouldNotBeNull();
         record.SecondaryState.ShouldBe(SecondaryState.Stale);
@@ -124,18 +124,17 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_primary_that_starts_during_an_API_outage_holds_its_guest_until_the_outage_ends()
     {
-        await using KubeApiServer own = await KubeApiServer.StartAsync();
-        await using ClusterPair pair = await ClusterPair.StartAsync(own, "default");
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
         string uid = await pair.CreateAsync("disk");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 7, "0", "1M");
         await pair.A.KillAsync();
-        await own.FreezeAsync();
+        await kube.Server.FreezeAsync();
         await pair.A.StartAsync();
         VolumeStatus waiting = await pair.A.StatusAsync(uid);
         waiting.State.ShouldBe(ReplicaState.WaitingArbiter);
         Task read = Guest.ExpectAsync(pair.A.GuestUri(uid), 7, "0", "1M");
         read.IsCompleted.ShouldBeFalse();
-        await own.ThawAsync();
+        await kube.Server.ThawAsync();
         await read;
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Connected, "attached again");
     }

@@ -4,12 +4,13 @@ using Colo.Testing.Kube;
 
 namespace Colo.Agent.Tests.Cluster;
 
+[Collection(typeof(SecondApiServer))]
 public sealed class NodeLeaseTests(KubeApiServerFixture kube)
 {
     [Fact]
     public async Task An_agent_renews_its_lease_and_publishes_its_addresses_in_it()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         JsonNode first = await LeaseAsync(pair, "a");
         ((string?)first["spec"]!["holderIdentity"]).ShouldBe("a");
         ((int?)first["spec"]!["leaseDurationSeconds"]).ShouldBe(3);
@@ -25,7 +26,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_restarted_agent_takes_over_its_lease_and_a_deleted_lease_is_recreated()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         await pair.A.KillAsync();
         await pair.A.StartAsync();
@@ -41,7 +42,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_second_agent_with_the_same_node_name_exits_with_the_reason_and_the_first_continues()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         string first = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         using TempDirectory otherDisks = new(onTmpfs: true);
         await using AgentUnderTest second = await pair.StartAgentAsync("a", otherDisks);
@@ -73,7 +74,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task An_agent_on_new_disks_takes_the_lease_after_the_former_agent_stops_renewing_it()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         await pair.A.KillAsync();
         using TempDirectory otherDisks = new(onTmpfs: true);

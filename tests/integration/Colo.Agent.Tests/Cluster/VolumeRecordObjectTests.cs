@@ -6,6 +6,7 @@ using k8s;
 namespace Colo.Agent.Tests.Cluster;
 
 /// <summary>Against a real API server: the record's compare-and-swap is only as good as that server's.</summary>
+[Collection(typeof(SecondApiServer))]
 public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncLifetime
 {
     private const string Name = "disk";
@@ -241,31 +242,26 @@ public sealed class VolumeRecordObjectTests(KubeApiServerFixture kube) : IAsyncL
     [Fact]
     public async Task A_request_fails_in_time_if_the_API_server_is_down_frozen_or_starting()
     {
-        await using KubeApiServer own = await KubeApiServer.StartAsync();
-        await own.InstallCrdAsync();
-        string id = await VolumeObjects.CreateAsync(own.Admin, "default", Name);
-        using k8s.Kubernetes patient = VolumeObjects.Client(own.AdminKubeconfig);
-        VolumeRecordObject there = VolumeObjects.Store(patient, "default", Name, id);
-        VolumeRecord current = (await there.TryCreateAsync(new(id, 1, "a", "b", SecondaryState.InSync), None)).Current!;
+        VolumeRecord current = (await store.TryCreateAsync(First, None)).Current!;
 
-        await own.FreezeAsync();
-        VolumeRecordObject impatient = new(patient, "default", Name, id) { RequestTimeout = TimeSpan.FromMilliseconds(200) };
+        await kube.Server.FreezeAsync();
+        VolumeRecordObject impatient = new(client, @namespace, Name, uid) { RequestTimeout = TimeSpan.FromMilliseconds(200) };
         (await Should.ThrowAsync<IOException>(() => impatient.ReadAsync(None))).Message.ShouldContain("does not answer within");
-        await own.ThawAsync();
-        (await there.ReadAsync(None)).ShouldBe(current);
+        await kube.Server.ThawAsync();
+        (await store.ReadAsync(None)).ShouldBe(current);
 
-        await own.StopAsync();
-        await Should.ThrowAsync<IOException>(() => there.ReadAsync(None));
-        await Should.ThrowAsync<IOException>(() => there.TryReplaceAsync(current, current with { Term = 2 }, None));
+        await kube.Server.StopAsync();
+        await Should.ThrowAsync<IOException>(() => store.ReadAsync(None));
+        await Should.ThrowAsync<IOException>(() => store.TryReplaceAsync(current, current with { Term = 2 }, None));
 
         // While it starts it knows no ReplicatedVolumes yet (404): that must not read as "there is no record".
         using CancellationTokenSource started = new();
-        Task<bool> everNull = EverNullAsync(there, started.Token);
-        await own.StartAgainAsync();
-        await Testing.Eventually.TrueAsync(async () => await there.AnswersAsync(), "the API server serves volumes");
+        Task<bool> everNull = EverNullAsync(store, started.Token);
+        await kube.Server.StartAgainAsync();
+        await Testing.Eventually.TrueAsync(async () => await store.AnswersAsync(), "the API server serves volumes");
         await started.CancelAsync();
         (await everNull).ShouldBeFalse();
-        (await there.ReadAsync(None)).ShouldBe(current);
+        (await store.ReadAsync(None)).ShouldBe(current);
     }
 
     private static async Task<bool> EverNullAsync(VolumeRecordObject there, CancellationToken until)

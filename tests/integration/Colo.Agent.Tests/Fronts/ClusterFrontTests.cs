@@ -8,6 +8,7 @@ using Grpc.Core;
 
 namespace Colo.Agent.Tests.Fronts;
 
+[Collection(typeof(FirstApiServer))]
 public sealed class ClusterFrontTests(KubeApiServerFixture kube)
 {
     [Fact]

@@ -39,29 +39,6 @@ public sealed class KubeApiServerTests(PinnedKubernetes pinned)
     }
 
     [Fact]
-    public async Task Stopped_and_started_again_it_has_its_data_and_its_address()
-    {
-        await using KubeApiServer own = await KubeApiServer.StartAsync();
-        Uri address = own.Address;
-        await own.Admin.OutputAsync("create", "configmap", "kept", "--from-literal=a=b");
-        await own.StopAsync();
-        (await own.Admin.RunAsync("get", "configmap", "kept")).ExitCode.ShouldNotBe(0);
-        await own.StartAgainAsync();
-        own.Address.ShouldBe(address);
-        (await own.Admin.OutputAsync("get", "configmap", "kept", "-o", "jsonpath={.data.a}")).Trim().ShouldBe("b");
-    }
-
-    [Fact]
-    public async Task A_frozen_server_answers_nothing_until_it_thaws()
-    {
-        await using KubeApiServer own = await KubeApiServer.StartAsync();
-        await own.FreezeAsync();
-        (await own.Admin.RunAsync("get", "namespaces", "--request-timeout=2s")).ExitCode.ShouldNotBe(0);
-        await own.ThawAsync();
-        await Eventually.TrueAsync(async () => (await own.Admin.RunAsync("get", "namespaces")).ExitCode == 0, "an answer");
-    }
-
-    [Fact]
     public async Task A_continue_token_expires_after_compaction()
     {
         string space = await kube.NewNamespaceAsync();

@@ -156,7 +156,7 @@ public sealed class ColoCluster : IAsyncDisposable
 
         foreach (string node in agents.Keys)
         {
-            await Admin.RunAsync("delete", "--raw", $"/api/v1/nodes/{node}");
+            await Server.SendAsync(HttpMethod.Delete, $"/api/v1/nodes/{node}");
         }
 
         directory.Dispose();
@@ -171,7 +171,7 @@ public sealed class ColoCluster : IAsyncDisposable
         agentKubeconfig = await Server.KubeconfigForServiceAccountAsync(Namespace, "colo-agent");
     }
 
-    /// <summary>Applies some templates of the chart.</summary>
+    /// <summary>Applies some templates of the chart. Colo.Chart.Tests validates them, which is slow.</summary>
     public async Task InstallAsync(IReadOnlyList<string> templates, params IReadOnlyList<string> helmArguments)
     {
         ToolResult chart = await Tool.RunAsync(
@@ -182,6 +182,6 @@ public sealed class ColoCluster : IAsyncDisposable
                 "--set", "serviceAccounts.operator.name=colo-operator", "--set", "serviceAccounts.agent.name=colo-agent",
                 .. templates.Select(template => $"--show-only=templates/{template}"), .. helmArguments,
             ]);
-        await Admin.ApplyAsync(chart.EnsureSuccess());
+        await Admin.ApplyAsync(chart.EnsureSuccess(), "--server-side", "--validate=false");
     }
 }

@@ -1,3 +1,0 @@
-using Colo.Testing.Kube;
-
-[assembly: AssemblyFixture(typeof(KubeApiServerFixture))]
