@@ -9,11 +9,9 @@ public sealed class AgentPair : IAsyncDisposable
 {
     public const long SizeBytes = 16 << 20;
 
-    private readonly TempDirectory directory = new(onTmpfs: true);
+    private readonly AgentGroup group;
 
-    private AgentPair()
-    {
-    }
+    private AgentPair(AgentGroup group) => this.group = group;
 
     public AgentUnderTest A { get; private set; } = null!;
 
@@ -28,38 +26,39 @@ public sealed class AgentPair : IAsyncDisposable
 
     public ForgetfulPool? PoolOfB { get; private set; }
 
-    public string ArbiterDirectory => directory.File("arbiter");
+    public string ArbiterDirectory => group.ArbiterDirectory;
 
-    public static Task<AgentPair> StartAsync(params string[] extra) => StartAsync(new AgentPair(), extra);
+    /// <summary>Without arguments, the agents may have served earlier tests; see <see cref="AgentGroup.Borrow"/>.</summary>
+    public static Task<AgentPair> StartAsync(params string[] extra) => StartAsync(new AgentPair(GroupFor(extra)));
 
     /// <param name="launcher">Runs the agent of a; see <see cref="AgentUnderTest.StartUnderAsync"/>.</param>
-    public static Task<AgentPair> StartUnderAsync(string[] launcher) => StartAsync(new AgentPair(), [], launcher);
+    public static Task<AgentPair> StartUnderAsync(string[] launcher) => StartAsync(new AgentPair(AgentGroup.Create()), launcher);
 
     /// <summary>On disks that can fail.</summary>
     public static async Task<AgentPair> StartOnFaultyDisksAsync(params string[] extra)
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        AgentPair pair = new();
-        pair.DiskOfA = await FaultyDisk.CreateAsync(pair.directory.File("a"), "colo-agent-test", canFail: true);
-        pair.DiskOfB = await FaultyDisk.CreateAsync(pair.directory.File("b"), "colo-agent-test", canFail: true);
-        return await StartAsync(pair, extra);
+        AgentPair pair = new(GroupFor(extra));
+        pair.DiskOfA = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "a"), "colo-agent-test", canFail: true);
+        pair.DiskOfB = await FaultyDisk.CreateAsync(Path.Combine(pair.group.Root, "b"), "colo-agent-test", canFail: true);
+        return await StartAsync(pair);
     }
 
     /// <summary>On pools that can lose what was not flushed.</summary>
     public static async Task<AgentPair> StartOnForgetfulPoolsAsync()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        AgentPair pair = new();
-        pair.PoolOfA = await ForgetfulPool.CreateAsync(pair.directory.File("a"));
-        pair.PoolOfB = await ForgetfulPool.CreateAsync(pair.directory.File("b"));
-        return await StartAsync(pair, []);
+        AgentPair pair = new(AgentGroup.Create());
+        pair.PoolOfA = await ForgetfulPool.CreateAsync(Path.Combine(pair.group.Root, "a"));
+        pair.PoolOfB = await ForgetfulPool.CreateAsync(Path.Combine(pair.group.Root, "b"));
+        return await StartAsync(pair);
     }
 
-    private static async Task<AgentPair> StartAsync(AgentPair pair, string[] extra, string[]? launcherOfA = null)
+    private static AgentGroup GroupFor(string[] extra) => extra is [] ? AgentGroup.Borrow() : AgentGroup.Create(extra);
+
+    private static async Task<AgentPair> StartAsync(AgentPair pair, params string[] launcherOfA)
     {
-        Task<AgentUnderTest> a = AgentUnderTest.StartUnderAsync(launcherOfA ?? [], "a", pair.directory.Path, pair.ArbiterDirectory, extra);
-        Task<AgentUnderTest> b = AgentUnderTest.StartAsync("b", pair.directory.Path, pair.ArbiterDirectory, extra);
-        (pair.A, pair.B) = await AgentUnderTest.BothAsync(a, b);
+        (pair.A, pair.B) = await AgentUnderTest.BothAsync(pair.group.StartAsync("a", launcherOfA), pair.group.StartAsync("b"));
         return pair;
     }
 
@@ -113,8 +112,9 @@ public sealed class AgentPair : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await A.DisposeAsync();
-        await B.DisposeAsync();
+        DiskOfA?.Heal();
+        DiskOfB?.Heal();
+        await group.ClosePoolsAsync();
         foreach (FaultyDisk? disk in new[] { DiskOfA, DiskOfB })
         {
             await (disk?.DisposeAsync() ?? ValueTask.CompletedTask);
@@ -125,7 +125,7 @@ public sealed class AgentPair : IAsyncDisposable
             await (pool?.DisposeAsync() ?? ValueTask.CompletedTask);
         }
 
-        directory.Dispose();
+        await group.DisposeAsync();
     }
 }
 

@@ -5,22 +5,21 @@ using Colo.Testing.Kube;
 namespace Colo.Operator.Tests;
 
 /// <summary>The life of a volume, with real agents and a real API server: created, protected, failed over, moved, deleted.</summary>
-public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
+public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : SharedClusterTest(kube, kept)
 {
     [Fact]
     public async Task A_volume_is_made_protected_and_deleted()
     {
-        StartOperator();
         await ProtectedVolumeAsync();
-        (await Cluster.ConditionAsync("v", "Ready")).ShouldBe("True");
-        (await Cluster.ConditionAsync("v", "Protected")).ShouldBe("True");
-        (await Cluster.ConditionAsync("v", "Protected", "lastTransitionTime")).ShouldNotBeNullOrEmpty();
-        (await Cluster.StatusAsync("v", "observedGeneration")).ShouldBe("1");
-        await Cluster.EventAsync("v", "Provisioned");
-        await Cluster.EventAsync("v", "Protected");
+        (await Cluster.ConditionAsync(VolumeName, "Ready")).ShouldBe("True");
+        (await Cluster.ConditionAsync(VolumeName, "Protected")).ShouldBe("True");
+        (await Cluster.ConditionAsync(VolumeName, "Protected", "lastTransitionTime")).ShouldNotBeNullOrEmpty();
+        (await Cluster.StatusAsync(VolumeName, "observedGeneration")).ShouldBe("1");
+        await Cluster.EventAsync(VolumeName, "Provisioned");
+        await Cluster.EventAsync(VolumeName, "Protected");
 
-        await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
-        (await Cluster.ExistsAsync("v")).ShouldBeFalse();
+        await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, VolumeName, "--timeout=60s");
+        (await Cluster.ExistsAsync(VolumeName)).ShouldBeFalse();
         foreach (AgentUnderTest agent in Cluster.Agents.Values)
         {
             Directory.EnumerateDirectories(agent.PoolDirectory).ShouldBeEmpty(agent.Node);
@@ -30,7 +29,6 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task Volumes_that_are_created_together_are_not_placed_into_the_same_free_space()
     {
-        StartOperator();
         string pools = Path.GetFullPath(Path.Combine(Cluster.Agents.Values.First().PoolDirectory, "../.."));
         long size = new DriveInfo(pools).AvailableFreeSpace * 6 / 10 >> 20;
         string[] names = ["one", "two", "three"];
@@ -52,7 +50,6 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task A_killed_primary_is_replaced_and_every_acknowledged_write_is_there()
     {
-        OperatorProcess op = StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(200, "a guest writes");
@@ -61,62 +58,49 @@ public sealed class LifeTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await guest.WaitForWritesAsync(200, "the other node serves");
         Say($"from the kill to the next acknowledged write: {guest.LongestGap.TotalSeconds:0.00} s");
         (await PairAsync()).Primary.ShouldBe(secondary);
-        (await Cluster.StatusAsync("v", "term")).ShouldBe("2");
-        await Cluster.EventAsync("v", "FailedOver");
-        await Cluster.EventAsync("v", "FailingOver");
+        (await Cluster.StatusAsync(VolumeName, "term")).ShouldBe("2");
+        await Cluster.EventAsync(VolumeName, "FailedOver");
+        await Cluster.EventAsync(VolumeName, "FailingOver");
 
         Cluster.Agents[primary].Launch();
-        await Cluster.PhaseAsync("v", "Protected");
-        await Cluster.EventAsync("v", "ResyncStarted");
+        await Cluster.PhaseAsync(VolumeName, "Protected");
+        await Cluster.EventAsync(VolumeName, "ResyncStarted");
         await guest.WaitForWritesAsync(200, "the guest goes on while and after the copy is made");
         await guest.VerifyAsync();
-        (await op.GetAsync("/metrics")).ShouldContain("colo_failover_total{namespace=\"" + Cluster.Namespace);
-        (await op.GetAsync("/metrics"))
-            .ShouldContain($"colo_volume_phase{{namespace=\"{Cluster.Namespace}\",volume=\"v\",phase=\"Protected\"}} 1");
-        (await op.GetAsync("/readyz")).ShouldBe("Healthy");
+        (await Operator.GetAsync("/metrics")).ShouldContain("colo_failover_total{namespace=\"" + Cluster.Namespace);
+        (await Operator.GetAsync("/metrics"))
+            .ShouldContain($"colo_volume_phase{{namespace=\"{Cluster.Namespace}\",volume=\"{VolumeName}\",phase=\"Protected\"}} 1");
+        (await Operator.GetAsync("/readyz")).ShouldBe("Healthy");
     }
 
     [Fact]
     public async Task A_cordoned_node_loses_its_primary_without_losing_a_write()
     {
-        StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(100, "a guest writes");
 
         await Cluster.Admin.OutputAsync("cordon", primary);
-        await Cluster.StatusIsAsync("v", "currentPrimary", secondary);
-        await Cluster.PhaseAsync("v", "Protected");
-        await Cluster.EventAsync("v", "SwitchedOver");
+        await Cluster.StatusIsAsync(VolumeName, "currentPrimary", secondary);
+        await Cluster.PhaseAsync(VolumeName, "Protected");
+        await Cluster.EventAsync(VolumeName, "SwitchedOver");
         await guest.WaitForWritesAsync(100, "the guest goes on at the other node");
         await guest.VerifyAsync();
-        (await Cluster.EventsAsync("v")).ShouldNotContain("FailedOver");
-    }
-
-    [Fact]
-    public async Task A_deletion_continues_without_a_dead_node_and_reports_what_is_left_there()
-    {
-        StartOperator("--deletion-grace=4s");
-        (_, string secondary) = await ProtectedVolumeAsync();
-        await Cluster.Agents[secondary].KillAsync();
-        await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
-        (await Cluster.ExistsAsync("v")).ShouldBeFalse();
-        await Cluster.EventAsync("v", "ReplicaLeftBehind");
+        (await Cluster.EventsAsync(VolumeName)).ShouldNotContain("FailedOver");
     }
 
     [Fact]
     public async Task A_foreign_finalizer_holds_the_object_and_neither_is_touched_nor_hinders_ours()
     {
-        StartOperator();
         await ProtectedVolumeAsync();
-        string[] volume = ["replicatedvolume", "-n", Cluster.Namespace, "v"];
+        string[] volume = ["replicatedvolume", "-n", Cluster.Namespace, VolumeName];
         await Cluster.Admin.OutputAsync([
             "patch", .. volume, "--type=json", "-p", """[{"op":"add","path":"/metadata/finalizers/-","value":"example.com/mine"}]"""]);
         await Cluster.Admin.OutputAsync(["delete", .. volume, "--wait=false"]);
         await Eventually.TrueAsync(
-            async () => (await Cluster.VolumeAsync("v"))["metadata"]!["finalizers"]!.ToJsonString() == """["example.com/mine"]""",
+            async () => (await Cluster.VolumeAsync(VolumeName))["metadata"]!["finalizers"]!.ToJsonString() == """["example.com/mine"]""",
             "ours are gone, the foreign one is there");
         await Cluster.Admin.OutputAsync(["patch", .. volume, "--type=json", "-p", """[{"op":"remove","path":"/metadata/finalizers"}]"""]);
-        await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync("v"), "the object is gone");
+        await Eventually.TrueAsync(async () => !await Cluster.ExistsAsync(VolumeName), "the object is gone");
     }
 }

@@ -21,4 +21,15 @@ public sealed class RemovedNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
             "the status names the reason");
         (await Cluster.StatusAsync("v", "phase")).ShouldBe("Pending");
     }
+
+    [Fact]
+    public async Task A_deletion_continues_without_a_dead_node_and_reports_what_is_left_there()
+    {
+        StartOperator("--deletion-grace=4s");
+        (_, string secondary) = await ProtectedVolumeAsync();
+        await Cluster.Agents[secondary].KillAsync();
+        await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
+        (await Cluster.ExistsAsync("v")).ShouldBeFalse();
+        await Cluster.EventAsync("v", "ReplicaLeftBehind");
+    }
 }

@@ -6,78 +6,75 @@ using Colo.Testing.Kube;
 namespace Colo.Operator.Tests;
 
 /// <summary>Requests by annotation, and invalid specs.</summary>
-public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
+public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : SharedClusterTest(kube, kept)
 {
     [Fact]
     public async Task Requests_are_fulfilled_or_refused_and_their_annotations_go()
     {
-        StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync("size: 16Mi, checkpoint: {interval: 0s}");
 
-        await Cluster.AnnotateAsync("v", "colo.dev/checkpoint=now + <&>");
+        await Cluster.AnnotateAsync(VolumeName, "colo.dev/checkpoint=now + <&>");
         await AnsweredAsync("checkpoint", "Fulfilled");
 
-        await Cluster.AnnotateAsync("v", $"colo.dev/switchover={secondary}");
+        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/switchover={secondary}");
         await AnsweredAsync("switchover", "Fulfilled");
-        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(secondary);
-        await Cluster.EventAsync("v", "SwitchedOver");
-        await Cluster.PhaseAsync("v", "Protected");
+        (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(secondary);
+        await Cluster.EventAsync(VolumeName, "SwitchedOver");
+        await Cluster.PhaseAsync(VolumeName, "Protected");
 
-        await Cluster.AnnotateAsync("v", "colo.dev/switchover=nowhere");
+        await Cluster.AnnotateAsync(VolumeName, "colo.dev/switchover=nowhere");
         await AnsweredAsync("switchover", "Refused");
-        await Cluster.EventAsync("v", "RequestRefused");
+        await Cluster.EventAsync(VolumeName, "RequestRefused");
 
-        await Cluster.AnnotateAsync("v", "colo.dev/failover=often");
+        await Cluster.AnnotateAsync(VolumeName, "colo.dev/failover=often");
         await AnsweredAsync("failover", "Refused");
-        await Cluster.AnnotateAsync("v", $"colo.dev/failover={await Cluster.StatusAsync("v", "term")}");
+        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={await Cluster.StatusAsync(VolumeName, "term")}");
         await AnsweredAsync("failover", "Fulfilled");
-        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(primary);
-        await Cluster.PhaseAsync("v", "Protected");
+        (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(primary);
+        await Cluster.PhaseAsync(VolumeName, "Protected");
 
         // Repeat, because the agent's record change races with the operator's answer.
         for (int i = 0; i < 5; i++)
         {
-            await Cluster.AnnotateAsync("v", $"colo.dev/resync={secondary}");
+            await Cluster.AnnotateAsync(VolumeName, $"colo.dev/resync={secondary}");
             await AnsweredAsync("resync", "Fulfilled");
-            await Cluster.PhaseAsync("v", "Protected");
+            await Cluster.PhaseAsync(VolumeName, "Protected");
         }
     }
 
     [Fact]
     public async Task A_stale_copy_is_promoted_only_for_a_user_who_names_the_uid()
     {
-        StartOperator();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await Cluster.Agents[secondary].KillAsync();
-        await Cluster.StatusIsAsync("v", "secondaryState", "Stale");
+        await Cluster.StatusIsAsync(VolumeName, "secondaryState", "Stale");
         await Cluster.Agents[primary].KillAsync();
         Cluster.Agents[secondary].Launch();
-        await Cluster.PhaseAsync("v", "Faulted");
+        await Cluster.PhaseAsync(VolumeName, "Faulted");
         await Testing.Eventually.TrueAsync(
-            async () => (await Cluster.StatusAsync("v", "message"))!.Contains("complete older copy", StringComparison.Ordinal),
+            async () => (await Cluster.StatusAsync(VolumeName, "message"))!.Contains("complete older copy", StringComparison.Ordinal),
             "the operator sees the stale copy");
 
-        string term = (await Cluster.StatusAsync("v", "term"))!;
-        await Cluster.AnnotateAsync("v", $"colo.dev/failover={term}");
+        string term = (await Cluster.StatusAsync(VolumeName, "term"))!;
+        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={term}");
         await AnsweredAsync("failover", "Refused");
-        string uid = (string)(await Cluster.VolumeAsync("v"))["metadata"]!["uid"]!;
-        await Cluster.AnnotateAsync("v", $"colo.dev/failover={term}", $"colo.dev/accept-data-loss={uid}");
+        string uid = (string)(await Cluster.VolumeAsync(VolumeName))["metadata"]!["uid"]!;
+        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={term}", $"colo.dev/accept-data-loss={uid}");
         await AnsweredAsync("failover", "Fulfilled");
-        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(secondary);
+        (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(secondary);
     }
 
     [Fact]
     public async Task A_changed_preference_moves_the_primary()
     {
-        StartOperator();
         (_, string secondary) = await ProtectedVolumeAsync();
         await PatchAsync($$"""{"spec":{"placement":{"primaryNode":"{{secondary}}" } } }""");
-        await Cluster.StatusIsAsync("v", "currentPrimary", secondary);
-        await Cluster.PhaseAsync("v", "Protected");
+        await Cluster.StatusIsAsync(VolumeName, "currentPrimary", secondary);
+        await Cluster.PhaseAsync(VolumeName, "Protected");
     }
 
     private Task PatchAsync(string patch) =>
-        Cluster.Admin.OutputAsync("patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--type=merge", "-p", patch);
+        Cluster.Admin.OutputAsync("patch", "replicatedvolume", "-n", Cluster.Namespace, VolumeName, "--type=merge", "-p", patch);
 
     private async Task AnsweredAsync(string verb, string outcome)
     {
@@ -86,7 +83,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    JsonNode volume = await Cluster.VolumeAsync("v");
+                    JsonNode volume = await Cluster.VolumeAsync(VolumeName);
                     return volume["metadata"]!["annotations"]?[$"colo.dev/{verb}"] is null
                         && (string?)volume["status"]?["lastRequest"]?["verb"] == verb
                         && (string?)volume["status"]?["lastRequest"]?["outcome"] == outcome;
@@ -95,7 +92,7 @@ public sealed class RequestTests(KubeApiServerFixture kube) : ClusterTest(kube)
         }
         catch (TimeoutException e)
         {
-            throw new TimeoutException($"{e.Message}\n{await Cluster.VolumeAsync("v")}", e);
+            throw new TimeoutException($"{e.Message}\n{await Cluster.VolumeAsync(VolumeName)}", e);
         }
     }
 }

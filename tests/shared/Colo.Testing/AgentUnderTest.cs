@@ -62,6 +62,8 @@ public sealed class AgentUnderTest : IAsyncDisposable
 
     public string BufferDirectory => commandLine.BufferDirectory;
 
+    public string SocketDirectory => commandLine.SocketDirectory;
+
     public string GrpcAddress => commandLine.GrpcAddress;
 
     public string GrpcSocket => Path.Combine(Root, "grpc.sock");
@@ -72,7 +74,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
 
     public string MetricsAddress => commandLine.MetricsAddress;
 
-    /// <summary>The output since the last start.</summary>
+    /// <summary>The output since the last start or <see cref="ClearLog"/>.</summary>
     public string Log => process is null ? "" : process.Output + process.Error;
 
     public int Pid => process!.Pid;
@@ -187,6 +189,8 @@ public sealed class AgentUnderTest : IAsyncDisposable
         return await WaitForExitAsync();
     }
 
+    public void ClearLog() => process!.ClearOutput();
+
     public async Task<int> WaitForExitAsync() => (await process!.WaitAsync()).ExitCode;
 
     public async Task SignalAsync(string signal) => (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
@@ -218,7 +222,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
 
     public string DiskPath(string uid) => Path.Combine(PoolDirectory, uid, "disk.raw");
 
-    public string GuestSocket(string uid) => Path.Combine(commandLine.SocketDirectory, uid + ".sock");
+    public string GuestSocket(string uid) => Path.Combine(SocketDirectory, uid + ".sock");
 
     public string GuestUri(string uid) => $"nbd+unix:///{uid}?socket={GuestSocket(uid)}";
 

@@ -105,6 +105,17 @@ public sealed class RunningTool : IAsyncDisposable
         return tool;
     }
 
+    public void ClearOutput()
+    {
+        foreach (StringBuilder text in (StringBuilder[])[output, error])
+        {
+            lock (text)
+            {
+                text.Clear();
+            }
+        }
+    }
+
     public async Task<ToolResult> WaitAsync(TimeSpan? timeout = null)
     {
         using CancellationTokenSource limit = new(timeout ?? Tool.DefaultTimeout);

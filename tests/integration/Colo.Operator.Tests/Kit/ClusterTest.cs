@@ -9,7 +9,10 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
 {
     private readonly List<OperatorProcess> operators = [];
 
-    protected ColoCluster Cluster { get; private set; } = null!;
+    protected ColoCluster Cluster { get; set; } = null!;
+
+    /// <summary>The volume that the methods of this class use.</summary>
+    protected string VolumeName { get; init; } = "v";
 
     /// <summary>The initial nodes.</summary>
     protected virtual IReadOnlyList<string> Letters => ["a", "b"];
@@ -28,20 +31,20 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
     protected OperatorProcess StartCsiOperator(params IReadOnlyList<string> more) =>
         StartOperator(["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", .. more]);
 
-    /// <summary>Creates volume v, waits until it is Protected, and returns its nodes.</summary>
+    /// <summary>Creates the volume, waits until it is Protected, and returns its nodes.</summary>
     protected async Task<(string Primary, string Secondary)> ProtectedVolumeAsync(string spec = "size: 16Mi")
     {
-        await Cluster.CreateVolumeAsync("v", spec);
-        await Cluster.PhaseAsync("v", "Protected");
+        await Cluster.CreateVolumeAsync(VolumeName, spec);
+        await Cluster.PhaseAsync(VolumeName, "Protected");
         return await PairAsync();
     }
 
     protected async Task<(string Primary, string Secondary)> PairAsync() =>
-        ((await Cluster.StatusAsync("v", "currentPrimary"))!, (await Cluster.StatusAsync("v", "currentSecondary"))!);
+        ((await Cluster.StatusAsync(VolumeName, "currentPrimary"))!, (await Cluster.StatusAsync(VolumeName, "currentSecondary"))!);
 
-    /// <summary>Starts a guest that follows volume v from node to node.</summary>
+    /// <summary>Starts a guest that follows the volume from node to node.</summary>
     protected GuestWriter StartGuest() => GuestWriter.Start(
-        async () => await Cluster.StatusAsync("v", "endpoint.uri") is { } uri ? NbdEndpoint.Parse(uri) : null,
+        async () => await Cluster.StatusAsync(VolumeName, "endpoint.uri") is { } uri ? NbdEndpoint.Parse(uri) : null,
         new()
         {
             RequestTimeout = TimeSpan.FromSeconds(20),

@@ -156,10 +156,16 @@ public sealed class FaultyDisk : IAsyncDisposable
         });
     }
 
+    /// <summary>Ends all errors and hangs.</summary>
+    public void Heal()
+    {
+        (faults.Fails, faults.FailsFlushes, faults.FailsFileFlushes, faults.FailsFile) = (false, false, false, null);
+        faults.GoOn();
+    }
+
     public async ValueTask DisposeAsync()
     {
-        (faults.Fails, faults.FailsFlushes, faults.FailsFileFlushes) = (false, false, false);
-        faults.GoOn();
+        Heal();
         if (mount is not null)
         {
             await mount.DisposeAsync();

@@ -21,7 +21,7 @@ public sealed class FillTests : IAsyncLifetime
     private AgentUnderTest Primary => volume[volume.Record.Primary];
 
     public async ValueTask InitializeAsync() =>
-        volume = await VolumeFixture.StartAsync(arguments: ["--source-allow", "127.0.0.1/32"]);
+        volume = await VolumeFixture.StartAsync();
 
     [Fact]
     public async Task A_raw_image_resumes_after_a_broken_connection_a_kill_and_a_failover()

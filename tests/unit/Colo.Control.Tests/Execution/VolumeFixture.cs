@@ -11,15 +11,16 @@ internal sealed class VolumeFixture : IAsyncDisposable
 {
     public const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-00000000d21e";
 
-    private readonly TempDirectory directory = new(onTmpfs: true);
+    private readonly AgentGroup group;
     private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
     private readonly Dictionary<string, ForgetfulPool> pools = new(StringComparer.Ordinal);
     private VolumeReconciler reconciler;
 
-    private VolumeFixture()
+    private VolumeFixture(AgentGroup group)
     {
+        this.group = group;
         Watcher = new AgentWatcher(new AgentWatcherOptions(), TimeProvider.System, NullLogger.Instance);
-        Records = new VolumeRecordFile(directory.File("records"), Uid);
+        Records = new VolumeRecordFile(group.ArbiterDirectory, Uid);
         reconciler = NewReconciler();
         Volume = new ReplicatedVolume
         {
@@ -66,19 +67,20 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public AgentUnderTest this[string node] => agents[node];
 
-    public static async Task<VolumeFixture> StartAsync(
-        int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false, params string[] arguments)
+    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false)
     {
-        VolumeFixture fixture = new() { DeadNodeGrace = deadNodeGrace };
+        // FillTests serves its images on the loopback.
+        string[] arguments = ["--source-allow", "127.0.0.1/32"];
+        AgentGroup group = canLosePower ? AgentGroup.Create(arguments) : AgentGroup.Borrow(arguments);
+        VolumeFixture fixture = new(group) { DeadNodeGrace = deadNodeGrace };
         fixture.reconciler = fixture.NewReconciler();
         string[] names = [.. Enumerable.Range(0, nodes).Select(i => $"node-{(char)('a' + i)}")];
-        (string root, string records) = (fixture.directory.Path, fixture.directory.File("records"));
         foreach (string name in canLosePower ? names : [])
         {
-            fixture.pools[name] = await ForgetfulPool.CreateAsync(fixture.directory.File(name[^1..]));
+            fixture.pools[name] = await ForgetfulPool.CreateAsync(Path.Combine(group.Root, name[^1..]));
         }
 
-        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => AgentUnderTest.StartAsync(n, root, records, arguments))))
+        foreach (AgentUnderTest agent in await Task.WhenAll(names.Select(n => group.StartAsync(n))))
         {
             fixture.agents.Add(agent.Node, agent);
             fixture.Watcher.Set(agent.Node, agent.GrpcAddress);
@@ -173,24 +175,20 @@ internal sealed class VolumeFixture : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Watcher.DisposeAsync();
-        foreach (AgentUnderTest agent in agents.Values)
-        {
-            await agent.DisposeAsync();
-        }
-
+        await group.ClosePoolsAsync();
         foreach (ForgetfulPool pool in pools.Values)
         {
             await pool.DisposeAsync();
         }
 
-        directory.Dispose();
+        await group.DisposeAsync();
     }
 
     /// <summary>Carries out single actions, as a leader does that decided on them earlier.</summary>
     public ActionExecutor Executor() => new(Uid, Volume, Options, Watcher, Records);
 
     private ReconcilerOptions Options =>
-        new() { Arbiter = ArbiterLocation.InDirectory(directory.File("records")), DeadNodeGrace = DeadNodeGrace };
+        new() { Arbiter = ArbiterLocation.InDirectory(group.ArbiterDirectory), DeadNodeGrace = DeadNodeGrace };
 
     private VolumeReconciler NewReconciler() =>
         new(Uid, new WithFronts(Watcher, Fronts), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
