@@ -67,11 +67,12 @@ internal sealed class VolumeFixture : IAsyncDisposable
 
     public AgentUnderTest this[string node] => agents[node];
 
-    public static async Task<VolumeFixture> StartAsync(int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false)
+    public static async Task<VolumeFixture> StartAsync(
+        int nodes = 2, TimeSpan? deadNodeGrace = null, bool canLosePower = false, params string[] arguments)
     {
         // FillTests serves its images on the loopback.
-        string[] arguments = ["--source-allow", "127.0.0.1/32"];
-        AgentGroup group = canLosePower ? AgentGroup.Create(arguments) : AgentGroup.Borrow(arguments);
+        string[] all = ["--source-allow", "127.0.0.1/32", .. arguments];
+        AgentGroup group = canLosePower || arguments.Length > 0 ? AgentGroup.Create(all) : AgentGroup.Borrow(all);
         VolumeFixture fixture = new(group) { DeadNodeGrace = deadNodeGrace };
         fixture.reconciler = fixture.NewReconciler();
         string[] names = [.. Enumerable.Range(0, nodes).Select(i => $"node-{(char)('a' + i)}")];
