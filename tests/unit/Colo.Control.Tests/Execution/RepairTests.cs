@@ -50,7 +50,8 @@ public sealed class RepairTests
 
         volume.Settled.Last(s => s.Done).Message
             .ShouldContain($"{former} cannot be reached. Writes that it acknowledges until it reads the record are lost");
-        (await volume[forced].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().RolledBackBytes.ShouldBe(1 << 20);
+        (await volume[forced].FindStatusAsync(VolumeFixture.Uid)).ShouldNotBeNull().RolledBackBytes
+            .ShouldBe(4 << 20, "its process was killed while this extent was hot");
         await Guest.ExpectAsync(volume.GuestUri(), 0);
     }
 }
