@@ -166,9 +166,9 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
 
         (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
         await nodes.SwitchOverAsync(uid);
-        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(WithToken("b", 7))))
+        (await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(WithToken("x", 7))))
             .Message.ShouldContain("the fencing token 7 is outdated: a guest has used 8");
-        await using NbdClientDevice withoutToken = await NbdClient.ConnectAsync(UriOn("b", uid));
+        await using NbdClientDevice withoutToken = await NbdClient.ConnectAsync(UriOn("x", uid));
         await withoutToken.ShouldHoldAsync(0x11);
 
         string WithToken(string node, int token) => $"nbd+unix:///{uid}@{token}?socket={nodes.Socket(node, uid)}";
