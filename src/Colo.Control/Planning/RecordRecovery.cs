@@ -94,7 +94,7 @@ internal static class RecordRecovery
         if (primaries.Length == 0 && ReleasedPrimary(input, term) is { } released && silent.All(node => node == released))
         {
             // The switchover is abandoned. A replica that has seen a newer record rejects the first call, and then accepts the second.
-            return Wait(input, $"{reason}; {released} reports no replica, and a switchover may have released it") with
+            return Wait(input, $"{reason}. {released} reports no replica, and a switchover may have released it") with
             {
                 Actions = [new VolumeAction.PreparePrimary(released, term, MustExist: true), new VolumeAction.FindReplica(released)],
             };

@@ -260,7 +260,7 @@ public sealed class LocalTests
         Array.ForEach([layout.Records, layout.Node("node-a"), layout.Node("node-b")], path => Directory.Delete(path, recursive: true));
         await local.LocalAsync("up", "--timeout", "0s");
         await Eventually.TrueAsync(
-            async () => (await local.LocalAsync("status", "-o", "json")).Output.Contains("check that the pools are mounted"),
+            async () => (await local.LocalAsync("status", "-o", "json")).Output.Contains("Check that the pools are mounted"),
             "the status asks for the pools");
     }
 
