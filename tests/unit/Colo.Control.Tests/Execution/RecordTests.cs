@@ -211,7 +211,7 @@ public sealed class RecordTests
         (string former, string successor) = (volume.Record.Primary, volume.Record.Secondary);
         byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
         await volume[former].KillAsync();
-        await volume.UntilAsync(r => r.Seen.StatusOf(successor) is { State: ReplicaState.Degraded }, "the successor serves");
+        await volume.UntilAsync(r => r.Seen.Replicas.Any(v => v.IsPrimaryOf(2) && v.Serves), "the successor serves");
         await Guest.WriteAsync(volume.GuestUri(), 0x45);
         long revision = volume.Record.Revision;
         await volume[successor].KillAsync();
