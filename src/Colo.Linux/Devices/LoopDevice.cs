@@ -117,16 +117,9 @@ public readonly record struct LoopDevice(int Number)
     {
         lock (QueueChange)
         {
-            try
+            if (BackingFile is null && ReadAttribute("queue/max_hw_sectors_kb") is { } largest)
             {
-                if (BackingFile is null && ReadAttribute("queue/max_hw_sectors_kb") is { } largest)
-                {
-                    SetQueue(DefaultQueueRequests, long.Parse(largest, CultureInfo.InvariantCulture));
-                }
-            }
-            catch (IOException)
-            {
-                // The device was removed, or the module has another default. A short queue works too.
+                SetQueue(DefaultQueueRequests, long.Parse(largest, CultureInfo.InvariantCulture));
             }
         }
     }
@@ -173,8 +166,15 @@ public readonly record struct LoopDevice(int Number)
 
     private void SetQueue(int requests, long requestKib)
     {
-        Set("queue/max_sectors_kb", requestKib);
-        Set("queue/nr_requests", requests);
+        try
+        {
+            Set("queue/max_sectors_kb", requestKib);
+            Set("queue/nr_requests", requests);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The device was removed, or the module was loaded with a smaller hw_queue_depth. A device works with any queue.
+        }
     }
 
     private void LimitDirtyPages(long bytes)
