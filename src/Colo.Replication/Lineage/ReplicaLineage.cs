@@ -93,11 +93,11 @@ public sealed class ReplicaLineage
         : WriteAsync(record with { MayMissWrites = true }));
 
     /// <summary>Shows that the files can be written, and replaces a damaged record. Changes nothing.</summary>
-    public ValueTask RewriteAsync() => ChangeAsync(async () =>
+    public async ValueTask RewriteAsync()
     {
-        await store.WriteAsync(record);
+        await ChangeAsync(() => store.WriteAsync(record));
         await store.SyncMapAsync();
-    });
+    }
 
     /// <summary>
     /// Adds to <see cref="LineageRecord.Guests"/>. It does not count as a write, so that guests cannot hide a restored record.

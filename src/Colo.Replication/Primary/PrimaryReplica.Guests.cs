@@ -7,6 +7,10 @@ public sealed partial class PrimaryReplica
 {
     private const long NotStoring = long.MinValue;
 
+    /// <summary>Sending needs a new connection and a sync. So it may take longer than a write before the secondary is detached.</summary>
+    private static readonly TimeSpan SendGuestsTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan SendGuestsPause = TimeSpan.FromMilliseconds(250);
+
     /// <summary>Held while the history is stored, and while a secondary is switched on. So no secondary misses a change.</summary>
     private readonly SemaphoreSlim storingGuests = new(1);
     private long storingGuestsSince = NotStoring;
@@ -78,18 +82,24 @@ public sealed partial class PrimaryReplica
             return true;
         }
 
-        using CancellationTokenSource timeout = new(options.PeerTimeout, time);
+        using CancellationTokenSource timeout =
+            new(options.PeerTimeout > SendGuestsTimeout ? options.PeerTimeout : SendGuestsTimeout, time);
         using CancellationTokenSource limit =
             CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, secondary.Stopped, tasks.Closing);
-        try
+        while (!limit.IsCancellationRequested && !secondary.Link.Lost.IsCompleted)
         {
-            await secondary.Link.AddGuestsAsync(guests, limit.Token);
-            secondary.Guests = guests;
-            return true;
+            try
+            {
+                await secondary.Link.AddGuestsAsync(guests, limit.Token);
+                secondary.Guests = guests;
+                return true;
+            }
+            catch (Exception e) when (e is ReplicationException or OperationCanceledException)
+            {
+                await Task.Delay(SendGuestsPause, time, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
         }
-        catch (Exception e) when (e is ReplicationException or OperationCanceledException)
-        {
-            return false;
-        }
+
+        return false;
     }
 }

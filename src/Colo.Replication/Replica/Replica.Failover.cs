@@ -94,7 +94,7 @@ public sealed partial class Replica
                 HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
             });
             PrimaryStorage storage = await secondary!.PromoteAsync(new(term), spec.RecoveryPoint);
-            secondary = null;
+            (secondary, selfCheckFailure) = (null, null);
             primary = await OpenPrimaryAsync(storage, lineage!, new(MayHaveInFlight: true, waitForSecondary));
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))

@@ -9,6 +9,7 @@ public sealed partial class Replica
 
     private long checkingSince = NotChecking;
     private volatile string? selfCheckFailure;
+    private int isFlushingBuffers;
 
     /// <summary>Why the open secondary could not be promoted, or null. The control plane then reopens or rebuilds it.</summary>
     private string? SelfCheckFault =>
@@ -19,9 +20,28 @@ public sealed partial class Replica
 
     /// <summary>
     /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. Does
-    /// nothing unless this is a complete secondary and no other call is running.
+    /// nothing unless this is a complete secondary.
     /// </summary>
     public async Task SelfCheckAsync()
+    {
+        await RewriteFilesAsync();
+
+        // Large buffers take long to flush. So this runs without the gate and the timeout, and one flush at a time.
+        if (secondary is { IsComplete: true } role && Interlocked.Exchange(ref isFlushingBuffers, 1) == 0)
+        {
+            try
+            {
+                await role.Replica.FlushBuffersAsync();
+            }
+            finally
+            {
+                Volatile.Write(ref isFlushingBuffers, 0);
+            }
+        }
+    }
+
+    /// <summary>Skipped while another call is running.</summary>
+    private async Task RewriteFilesAsync()
     {
         if (secondary is not { IsComplete: true } || !await gate.WaitAsync(TimeSpan.Zero))
         {
@@ -37,7 +57,7 @@ public sealed partial class Replica
                 await files.RequireInPlaceAsync(metadata.Current);
                 await metadata.UpdateAsync(known => known, always: true);
                 await lineage!.RewriteAsync();
-                await role.Replica.RewriteBuffersAsync();
+                await role.Replica.RewriteEpochAsync();
                 NoteSelfCheck(LostFlush);
             }
         }

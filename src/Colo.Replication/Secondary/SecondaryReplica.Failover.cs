@@ -74,38 +74,44 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Flushes the buffers and stores the epoch record again, as a failover would. Drops a checkpoint that is lost.</summary>
-    /// <exception cref="ReplicationException">The record cannot be stored.</exception>
-    public async Task RewriteBuffersAsync()
+    /// <summary>Drops the checkpoint if its buffers fail a flush. No request or call waits for the flush, which can take long.</summary>
+    public async Task FlushBuffersAsync()
     {
-        // The flush runs outside the gate. It can take seconds, and a checkpoint would hold the primary's writes that long.
-        CheckpointBuffers? flushed = HoldsCheckpoint ? buffers : null;
-        bool isLost = flushed is not null && !await TryFlushAsync(flushed);
+        if (!HoldsCheckpoint || buffers is not { } flushed || await TryFlushAsync(flushed))
+        {
+            return;
+        }
+
         await gate.EnterAsync();
         try
         {
-            if (serving != Serving.Replicating)
-            {
-                return;
-            }
-
-            if (isLost && flushed == buffers)
+            if (serving == Serving.Replicating && flushed == buffers)
             {
                 await DropLostCheckpointAsync();
-            }
-
-            await recording.WaitAsync(CancellationToken.None);
-            try
-            {
-                await rotation.CommitAsync(CurrentRecord(HoldsCheckpoint), taken: null);
-            }
-            finally
-            {
-                recording.Release();
             }
         }
         finally
         {
+            gate.Exit();
+        }
+    }
+
+    /// <summary>Stores the epoch record again, as a failover would.</summary>
+    /// <exception cref="ReplicationException">It cannot be stored.</exception>
+    public async Task RewriteEpochAsync()
+    {
+        await gate.EnterAsync();
+        await recording.WaitAsync(CancellationToken.None);
+        try
+        {
+            if (serving == Serving.Replicating)
+            {
+                await rotation.CommitAsync(CurrentRecord(HoldsCheckpoint), taken: null);
+            }
+        }
+        finally
+        {
+            recording.Release();
             gate.Exit();
         }
     }

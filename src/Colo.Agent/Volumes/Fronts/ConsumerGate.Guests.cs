@@ -222,7 +222,14 @@ internal sealed partial class ConsumerGate
             // The history lacks this writer if it had no guest to replace, or if the former primary was an older agent.
             if (target.HasChanged && !admission.IsSuperseded)
             {
+                GuestHistory before = history;
                 AddToHistoryLocked(admission, isWriter: true);
+                GuestHistory after = history;
+                if (after != before)
+                {
+                    // No request waits for this, because the guest's changes are on the disk already.
+                    _ = Task.Run(() => primary.Replica.AddGuestsAsync(after), CancellationToken.None);
+                }
             }
 
             EvictGuestsLocked(
