@@ -63,6 +63,9 @@ public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<Kub
             "checkpoint of default/db: no outcome within 1s. No operator runs in this cluster (there is no Lease colo-operator)");
         none.Error.ShouldContain("To cancel it: kubectl annotate -n default replicatedvolume db colo.dev/checkpoint-");
 
+        await RenewAsync(server, DateTimeOffset.UtcNow.AddSeconds(-3), leaseSeconds: 2);
+        (await coloctl.RunAsync("status", "db")).EnsureSuccess().ShouldStartWith("No operator runs.");
+
         await RenewAsync(server, second: 1);
         ToolResult dead = await coloctl.RunAsync("checkpoint", "db", "--timeout", "3s");
         dead.ExitCode.ShouldBe(4);
@@ -85,12 +88,15 @@ public sealed class OwnServerTests(KubeApiServerFixture own) : IClassFixture<Kub
         busy.Error.ShouldContain("the operator runs (operator-1 renews the Lease colo-system/colo-operator)");
     }
 
-    private static Task RenewAsync(KubeApiServer server, int second, int leaseSeconds = 2) => server.Admin.ApplyAsync(
+    private static Task RenewAsync(KubeApiServer server, int second, int leaseSeconds = 2) =>
+        RenewAsync(server, DateTimeOffset.UnixEpoch.AddSeconds(second), leaseSeconds);
+
+    private static Task RenewAsync(KubeApiServer server, DateTimeOffset at, int leaseSeconds) => server.Admin.ApplyAsync(
         $$"""
         apiVersion: coordination.k8s.io/v1
         kind: Lease
         metadata: {name: colo-operator, namespace: colo-system}
         spec: {holderIdentity: operator-1, leaseDurationSeconds: {{leaseSeconds}},
-          renewTime: "2024-05-01T12:{{second / 60:00}}:{{second % 60:00}}.000000Z"}
+          renewTime: "{{at.UtcDateTime:s}}.000000Z"}
         """);
 }

@@ -51,6 +51,5 @@ public sealed class RealOperatorTests(ColoCluster kube)
         ToolResult nobody = await coloctl.RunAsync("checkpoint", "v", "--timeout", "8s");
         nobody.ExitCode.ShouldBe(4, nobody.Error);
         nobody.Error.ShouldContain("no operator runs");
-        (await coloctl.RunAsync("status", "v")).EnsureSuccess().ShouldStartWith("No operator runs.");
     }
 }
