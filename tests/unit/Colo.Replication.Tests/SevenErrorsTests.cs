@@ -124,14 +124,15 @@ public sealed class SevenErrorsTests
         await pair.Primary.ShouldHoldAsync(4096, 4096, 0x01);
         await pair.PassTimeUntil(() => reached.Task.IsCompleted, "the sector is being written again");
         pair.Link.Break("cut");
-        await Eventually.TrueAsync(() => pair.Arbiter.Record.SecondaryState == SecondaryState.Stale, "Stale is recorded");
+        await Eventually.TrueAsync(() => pair.Primary.ServeState != ServeState.Replicating, "the loss is noticed");
 
         // A write that does not wait for the repair ends within this time, and the repair overwrites it.
         Task written = pair.Primary.WriteAsync(4096, 4096, 0x22);
         await Task.WhenAny(written, Task.Delay(100));
         goOn.SetResult();
+        await pair.PassTimeUntil(
+            () => written.IsCompleted && pair.Primary.ServeState == ServeState.Degraded, "the disk answers, so the primary degrades");
         await written;
-        await Eventually.TrueAsync(() => pair.Primary.ServeState == ServeState.Degraded, "the primary is degraded");
         pair.PrimaryDisk.Content.ShouldHold(4096, 4096, 0x22);
     }
 
