@@ -19,6 +19,11 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>The default of nr_requests.</summary>
     private const int DefaultQueueRequests = 128;
 
+    /// <summary>The kernel answers EBUSY while another process changes the same queue, which takes milliseconds.</summary>
+    private const int BusyQueueAttempts = 50;
+
+    private const int BusyQueuePauseMilliseconds = 10;
+
     /// <summary>The default of max_ratio.</summary>
     private const int AllPercent = 100;
 
@@ -166,14 +171,23 @@ public readonly record struct LoopDevice(int Number)
 
     private void SetQueue(int requests, long requestKib)
     {
-        try
+        for (int attempt = 1; ; attempt++)
         {
-            Set("queue/max_sectors_kb", requestKib);
-            Set("queue/nr_requests", requests);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The device was removed, or the module was loaded with a smaller hw_queue_depth. A device works with any queue.
+            try
+            {
+                Set("queue/max_sectors_kb", requestKib);
+                Set("queue/nr_requests", requests);
+                return;
+            }
+            catch (IOException e) when (e.HResult == Errno.EBUSY && attempt < BusyQueueAttempts)
+            {
+                Thread.Sleep(BusyQueuePauseMilliseconds);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // The device was removed, or the module was loaded with a smaller hw_queue_depth. A device works with any queue.
+                return;
+            }
         }
     }
 
