@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
-/// <summary>The files of an idle secondary are damaged while it is open. Only a promotion would use them.</summary>
+/// <summary>The files of a replica in sync are damaged while it is open. Only the loss of its peer makes it use them.</summary>
 public sealed class SelfCheckTests
 {
     private static readonly string[] StateFiles = ["replica.seen", "replica.state", "lineage.state", "epoch"];
@@ -38,6 +38,20 @@ public sealed class SelfCheckTests
         await volume.UntilProtectedAsync();
 
         await FailOverAsync(volume);
+    }
+
+    [Fact]
+    public async Task A_primary_with_damaged_state_files_continues_when_its_secondary_dies()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        string directory = Path.Combine(volume[volume.Record.Primary].PoolDirectory, VolumeFixture.Uid);
+        Array.ForEach(["replica.state", "lineage.state"], name => File.WriteAllText(Path.Combine(directory, name), "damaged"));
+
+        await volume[volume.Record.Secondary].KillAsync();
+
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        volume.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
 
     private static string[] DamageStateFiles(AgentUnderTest agent)
