@@ -82,8 +82,7 @@ public sealed partial class PrimaryReplica
             return true;
         }
 
-        using CancellationTokenSource timeout =
-            new(options.PeerTimeout > SendGuestsTimeout ? options.PeerTimeout : SendGuestsTimeout, time);
+        using CancellationTokenSource timeout = new(SendGuestsTimeout, time);
         using CancellationTokenSource limit =
             CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, secondary.Stopped, tasks.Closing);
         while (!limit.IsCancellationRequested && !secondary.Link.Lost.IsCompleted)

@@ -105,7 +105,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await nodes.B.SignalAsync("STOP");
         try
         {
-            // The write gets no answer, because it waits for the frozen secondary.
+            // The write begins when the primary has stored the successor's ticket and given up the frozen secondary.
             await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("a", uid));
             Task<BlockStatus> write = successor.FillAsync(0xbb);
             await Eventually.TrueAsync(

@@ -51,7 +51,8 @@ public sealed class TakeoverTests
     [Fact]
     public async Task A_candidate_that_cannot_serve_leaves_the_record_and_the_primary_as_they_are()
     {
-        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        // A periodic probe would report the pool first, and the planner would never call the candidate.
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--probe-interval", "10m"]);
         await volume.UntilProtectedAsync();
         (string primary, string target) = (volume.Record.Primary, volume.Record.Secondary);
         volume[target].ForbidPool();
