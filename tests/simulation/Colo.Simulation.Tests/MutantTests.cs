@@ -11,7 +11,7 @@ public sealed class MutantTests(ITestOutputHelper output)
     /// <summary>The seed that last found each bug. It is tried first to save time. If it misses, all seeds are tried.</summary>
     private static readonly Dictionary<string, int> LastFound = new(StringComparer.Ordinal)
     {
-        ["acknowledged-before-the-arbiter"] = 3,
+        ["acknowledged-before-the-arbiter"] = 5,
         ["adopted-holes-are-data"] = 13,
         ["announced-to-any-copy"] = 70,
         ["consumers-former-connection-not-cut"] = 801,
@@ -19,8 +19,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["deleted-without-consent"] = 3,
         ["empty-replica-allowed"] = 27,
         ["ended-guests-request-carried-out"] = 9,
-        ["failed-flush-not-seen"] = 63,
-        ["fenced-goes-on"] = 3,
+        ["failed-flush-not-seen"] = 73,
         ["former-connection-not-cut"] = 203,
         ["forward-error-swallowed"] = 11,
         ["hung-disk-not-noticed"] = 34,
@@ -30,17 +29,17 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["peers-life-ignored"] = 26,
         ["peers-map-ignored"] = 43,
         ["remote-guest-not-fenced"] = 903,
-        ["remount-not-seen"] = 102,
-        ["revision-ignored"] = 698,
+        ["remount-not-seen"] = 58,
+        ["revision-ignored"] = 88,
         ["revoked-token-accepted"] = 802,
         ["secondary-flush-skipped"] = 2,
         ["smaller-copy-serves"] = 11,
         ["stale-promoted"] = 2,
-        ["torn-map-trusted"] = 141,
+        ["torn-map-trusted"] = 753,
         ["unannounced-resync-forgotten"] = 793,
         ["unknown-taken-for-known"] = 94,
         ["verify-repairs-nothing"] = 123,
-        ["verify-skips-local-flush"] = 63,
+        ["verify-skips-local-flush"] = 73,
     };
 
     private static readonly Lazy<Task<ToolResult>> Search = new(() => Simulator.RunAsync(
