@@ -94,7 +94,7 @@ public sealed class GuestServiceTests(KubeCluster cluster) : Scenario(cluster)
         return
         [
             "qemu-io", "--object", "tls-creds-x509,id=tls,endpoint=client,dir=/tmp", "--image-opts",
-            $"driver=nbd,server.type=inet,server.host={address},server.port={disk.Port},export={disk.AbsolutePath[1..]},"
+            $"driver=nbd,server.type=inet,server.host={address.Trim()},server.port={disk.Port},export={disk.AbsolutePath[1..]},"
             + "tls-creds=tls,tls-hostname=colo-agent",
         ];
     }
