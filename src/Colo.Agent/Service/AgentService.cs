@@ -103,6 +103,9 @@ public sealed class AgentService(
         return Task.FromResult(new StatusReply { Volumes = { replicas.Status(uid) }, Node = node.Now() });
     });
 
+    public override Task<VmReport> SyncVm(VmOrder request, ServerCallContext context) =>
+        VmKeeperCall.SendAsync(options.SocketDirectory, request, context.CancellationToken);
+
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
         HandleAsync(context, async () =>
         {

@@ -114,5 +114,23 @@ public sealed class MapAttribute(int maxEntries, int maxValueLength) : LimitAttr
     };
 }
 
+/// <summary>Length of a list. Every list needs a maximum, or the API server finds CEL rules too costly.</summary>
+[AttributeUsage(AttributeTargets.Property)]
+public sealed class ItemsAttribute : LimitAttribute
+{
+    public int Min { get; set; }
+
+    public int Max { get; set; }
+
+    internal override FieldLimit ApplyTo(SpecField field) => new(
+        $"a list of {Min} to {Max} entries",
+        value => ((IReadOnlyList<object>)value).Count is var count && count >= Min && count <= Max,
+        _ => field.Default,
+        ForNewVolumes)
+    {
+        Keywords = [("minItems", Min > 0 ? Min : null), ("maxItems", Max)],
+    };
+}
+
 [AttributeUsage(AttributeTargets.Property)]
 public sealed class ImmutableAttribute : Attribute;

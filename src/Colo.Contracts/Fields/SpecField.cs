@@ -7,8 +7,8 @@ using System.Text.Json;
 namespace Colo.Contracts;
 
 /// <summary>
-/// A property of <see cref="ReplicatedVolumeSpec"/> or of one of its sections. The YAML reader, the validation, the CRD, docs/api.md
-/// and <see cref="ReplicaSettings"/> all walk this tree, so none of them names a field.
+/// A property of <see cref="ReplicatedVolumeSpec"/> or <see cref="VmSpec"/>, or of one of their sections. The YAML reader, the validation,
+/// the CRDs, docs/api.md and <see cref="ReplicaSettings"/> all walk this tree, so none of them names a field.
 /// </summary>
 public sealed class SpecField
 {
@@ -22,13 +22,16 @@ public sealed class SpecField
         Path = parent is null ? Name : $"{parent.Path}.{Name}";
         Type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
         Default = IsRequired ? null : property.GetValue(Activator.CreateInstance(property.DeclaringType!));
-        Fields = IsSection ? FieldsOf(Type, this) : [];
+        Fields = IsSection ? FieldsOf(Type, this) : ItemType is { } item ? FieldsOf(item, this) : [];
         Limits = [.. property.GetCustomAttributes<LimitAttribute>().Select(limit => limit.ApplyTo(this))];
     }
 
     public static IReadOnlyList<SpecField> TopLevel { get; } = FieldsOf(typeof(ReplicatedVolumeSpec), null);
 
-    public static IReadOnlyList<SpecField> All { get; } = [.. TopLevel.SelectMany(WithDescendants)];
+    public static IReadOnlyList<SpecField> All { get; } = [.. TopLevel.SelectMany(top => top.WithDescendants())];
+
+    /// <summary>The top-level fields of a VM. The two lists above are those of a volume.</summary>
+    public static IReadOnlyList<SpecField> OfVm { get; } = FieldsOf(typeof(VmSpec), null);
 
     public PropertyInfo Property { get; }
 
@@ -42,6 +45,7 @@ public sealed class SpecField
     /// <summary>The initial value of the property. Null if the field is required or has no default.</summary>
     public object? Default { get; }
 
+    /// <summary>The fields of a section, or of each item of a list.</summary>
     public IReadOnlyList<SpecField> Fields { get; }
 
     public IReadOnlyList<FieldLimit> Limits { get; }
@@ -53,6 +57,13 @@ public sealed class SpecField
     public bool IsSection => Type.IsClass && Type != typeof(string);
 
     public bool IsMap => Type == typeof(IReadOnlyDictionary<string, string>);
+
+    /// <summary>Null unless the field is a list.</summary>
+    public Type? ItemType =>
+        Type.IsGenericType && Type.GetGenericTypeDefinition() == typeof(IReadOnlyList<>) ? Type.GenericTypeArguments[0] : null;
+
+    /// <summary>This field and all fields below it.</summary>
+    public IEnumerable<SpecField> WithDescendants() => Fields.SelectMany(inner => inner.WithDescendants()).Prepend(this);
 
     public object? ValueIn(ReplicatedVolumeSpec spec) =>
         (parent is null ? spec : parent.ValueIn(spec)) is { } section ? Property.GetValue(section) : null;
@@ -81,6 +92,4 @@ public sealed class SpecField
 
     private static SpecField[] FieldsOf(Type section, SpecField? parent) =>
         [.. section.GetProperties().Where(p => p.CanWrite).OrderBy(p => p.MetadataToken).Select(p => new SpecField(p, parent))];
-
-    private static IEnumerable<SpecField> WithDescendants(SpecField field) => field.Fields.SelectMany(WithDescendants).Prepend(field);
 }

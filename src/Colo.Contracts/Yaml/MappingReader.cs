@@ -44,6 +44,18 @@ internal sealed class MappingReader
     public MappingReader Mapping(string field) =>
         new(file, PathOf(field), Take(field)?.Value ?? new YamlMappingNode(), errors);
 
+    /// <summary>Returns null if the field is absent or is no list.</summary>
+    public IReadOnlyList<MappingReader>? Items(string field)
+    {
+        YamlNode? node = Take(field)?.Value;
+        if (node is not (null or YamlSequenceNode) && !IsNull(node))
+        {
+            AddError(field, "must be a list");
+        }
+
+        return (node as YamlSequenceNode)?.Select((item, i) => new MappingReader(file, $"{PathOf(field)}[{i}]", item, errors)).ToList();
+    }
+
     public string Text(string field, string defaultValue) => Scalar(field)?.Value ?? defaultValue;
 
     public string RequiredText(string field)

@@ -3,23 +3,46 @@ namespace Colo.Contracts.Yaml;
 internal sealed class SpecReader(List<ManifestError> errors)
 {
     private readonly Dictionary<string, (MappingReader Section, string Name)> locations = new(StringComparer.Ordinal);
+    private bool checksLimits;
 
-    public ReplicatedVolumeSpec Read(MappingReader yaml)
+    /// <summary>The limits of a volume's fields are among its rules.</summary>
+    public ReplicatedVolumeSpec ReadVolume(MappingReader yaml) =>
+        Read<ReplicatedVolumeSpec>(yaml, SpecField.TopLevel, s => VolumeRules.All.Where(r => !r.Holds(s)).Select(r => (r.Path, r.Message)));
+
+    public VmSpec ReadVm(MappingReader yaml)
+    {
+        checksLimits = true;
+        return Read<VmSpec>(yaml, SpecField.OfVm, s => VmRules.All.Where(r => !r.Holds(s)).Select(r => (r.Path, r.Message)));
+    }
+
+    private T Read<T>(MappingReader yaml, IReadOnlyList<SpecField> fields, Func<T, IEnumerable<(string Path, string Message)>> brokenRules)
     {
         int errorsBefore = errors.Count;
-        ReplicatedVolumeSpec spec = (ReplicatedVolumeSpec)ReadSection(typeof(ReplicatedVolumeSpec), SpecField.TopLevel, yaml);
+        T spec = (T)ReadSection(typeof(T), fields, yaml);
 
         // A malformed value was replaced by its default. An error about that default would mislead.
         if (errors.Count == errorsBefore)
         {
-            foreach (VolumeRule rule in VolumeRules.All.Where(r => !r.Holds(spec)))
+            foreach ((string path, string message) in brokenRules(spec))
             {
-                (MappingReader section, string name) = locations[rule.Path];
-                section.AddError(name, rule.Message);
+                (MappingReader section, string name) = locations[path];
+                section.AddError(name, message);
             }
         }
 
         return spec;
+    }
+
+    private Array? ReadList(Type itemType, SpecField field, MappingReader yaml)
+    {
+        if (yaml.Items(field.Name) is not { } items)
+        {
+            return null;
+        }
+
+        Array list = Array.CreateInstance(itemType, items.Count);
+        items.Select(item => ReadSection(itemType, field.Fields, item)).ToArray().CopyTo(list, 0);
+        return list;
     }
 
     private object ReadSection(Type type, IReadOnlyList<SpecField> fields, MappingReader yaml)
@@ -35,10 +58,15 @@ internal sealed class SpecReader(List<ManifestError> errors)
 
             object? value = field.IsSection ? ReadSection(field.Type, field.Fields, yaml.Mapping(field.Name))
                 : field.IsMap ? yaml.TextMap(field.Name)
+                : field.ItemType is { } itemType ? ReadList(itemType, field, yaml)
                 : yaml.Value(field);
             if (value is not null)
             {
                 field.Property.SetValue(section, value);
+                if (checksLimits && field.Limits.FirstOrDefault(limit => !limit.Holds(value)) is { } broken)
+                {
+                    yaml.AddError(field.Name, broken.Message);
+                }
             }
         }
 

@@ -3,31 +3,35 @@ using YamlDotNet.RepresentationModel;
 
 namespace Colo.Contracts.Yaml;
 
-/// <summary>Reads the ReplicatedVolumes of a YAML file and validates them as the API server would. Reports all errors together.</summary>
+/// <summary>Reads the objects of a YAML file and validates them as the API server would. Reports all errors together.</summary>
 public static class VolumeManifest
 {
     public static IReadOnlyList<ReplicatedVolume> ReadFile(string path) => Parse(File.ReadAllText(path), path);
 
-    public static IReadOnlyList<ReplicatedVolume> Parse(string text, string file = "manifest")
+    public static IReadOnlyList<ReplicatedVolume> Parse(string text, string file = "manifest") =>
+        Parse(text, file, [ReplicatedVolume.KindName]).Volumes;
+
+    /// <summary>Also accepts ProtectedVirtualMachines.</summary>
+    public static Manifests ParseWithVms(string text, string file = "manifest") =>
+        Parse(text, file, [ReplicatedVolume.KindName, ProtectedVirtualMachine.KindName]);
+
+    private static Manifests Parse(string text, string file, string[] kinds)
     {
         List<ManifestError> errors = [];
-        List<ReplicatedVolume> volumes = [];
-        foreach (YamlDocument document in Documents(text, file))
+        object[] read = [.. Documents(text, file).Select(document => ReadObject(file, document.RootNode, kinds, errors))];
+        if (read.Length == 0)
         {
-            volumes.Add(ReadVolume(file, document.RootNode, errors));
+            errors.Add(new(file, 1, 1, "", $"the file is empty, but must contain a {string.Join(" or ", kinds)}"));
         }
 
-        if (volumes.Count == 0)
-        {
-            errors.Add(new(file, 1, 1, "", "the file is empty, but must contain a ReplicatedVolume"));
-        }
-
-        foreach ((string name, int count) in volumes.CountBy(v => v.Metadata.Name).Where(n => n.Value > 1))
+        Manifests all = new([.. read.OfType<ReplicatedVolume>()], [.. read.OfType<ProtectedVirtualMachine>()]);
+        foreach ((string name, int count) in
+            all.Volumes.CountBy(v => v.Metadata.Name).Concat(all.Vms.CountBy(vm => vm.Metadata.Name)).Where(n => n.Value > 1))
         {
             errors.Add(new(file, 1, 1, "metadata.name", $"'{name}' is used by {count} documents, but names must differ"));
         }
 
-        return errors.Count == 0 ? volumes : throw new ManifestException(errors);
+        return errors.Count == 0 ? all : throw new ManifestException(errors);
     }
 
     private static IList<YamlDocument> Documents(string text, string file)
@@ -45,7 +49,7 @@ public static class VolumeManifest
         return [.. stream.Documents.Where(d => d.RootNode is not YamlScalarNode { Value: null or "" })];
     }
 
-    private static ReplicatedVolume ReadVolume(string file, YamlNode root, List<ManifestError> errors)
+    private static object ReadObject(string file, YamlNode root, string[] kinds, List<ManifestError> errors)
     {
         MappingReader document = new(file, "", root, errors);
         string apiVersion = document.RequiredText("apiVersion");
@@ -55,9 +59,9 @@ public static class VolumeManifest
             document.AddError("apiVersion", $"'{apiVersion}' is not {ReplicatedVolume.GroupVersion}");
         }
 
-        if (kind is not ("" or ReplicatedVolume.KindName))
+        if (kind.Length > 0 && !kinds.Contains(kind, StringComparer.Ordinal))
         {
-            document.AddError("kind", $"'{kind}' is not {ReplicatedVolume.KindName}");
+            document.AddError("kind", $"'{kind}' is not {string.Join(" or ", kinds)}");
         }
 
         ObjectMetadata metadata = ReadMetadata(document.Mapping("metadata"));
@@ -66,10 +70,12 @@ public static class VolumeManifest
             document.AddError("spec", "is required");
         }
 
-        ReplicatedVolumeSpec read = new SpecReader(errors).Read(document.Mapping("spec"));
+        object read = kind == ProtectedVirtualMachine.KindName
+            ? new ProtectedVirtualMachine { Metadata = metadata, Spec = new SpecReader(errors).ReadVm(document.Mapping("spec")) }
+            : new ReplicatedVolume { Metadata = metadata, Spec = new SpecReader(errors).ReadVolume(document.Mapping("spec")) };
         document.Ignore("status");
         document.RejectUnknownFields();
-        return new ReplicatedVolume { Metadata = metadata, Spec = read };
+        return read;
     }
 
     private static ObjectMetadata ReadMetadata(MappingReader metadata)
@@ -99,3 +105,5 @@ public static class VolumeManifest
         return read;
     }
 }
+
+public sealed record Manifests(IReadOnlyList<ReplicatedVolume> Volumes, IReadOnlyList<ProtectedVirtualMachine> Vms);

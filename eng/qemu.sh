@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Prints the path of a QEMU that can run VMs in lockstep: version 11 or later. COLO_QEMU overrides it.
+#
+# If the machine's QEMU is older, Debian's build from trixie-backports is unpacked with its libraries into a cache (COLO_QEMU_CACHE,
+# default ~/.cache/colo-operator/qemu; 150 MB) and started through its own dynamic loader. The machine's packages stay as they are.
+set -euo pipefail
+readonly cache=${COLO_QEMU_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/qemu}
+readonly program=$cache/qemu-system-x86_64
+
+is_new_enough() { [[ $("$1" --version 2>/dev/null) =~ version\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= 11)); }
+
+# Nothing counts as installed, so that apt selects every library that QEMU needs.
+fetch() {
+  local work=$1 mirror suite apt deb
+  # shellcheck source=/dev/null
+  mirror=$(. /etc/os-release && apt-get indextargets --format '$(SITE)' "Codename: $VERSION_CODENAME" "Origin: Debian" | sort -u | head -n 1)
+  mkdir -p "$work"/apt/{lists,cache/archives}/partial "$work/qemu/root"
+  touch "$work/apt/status"
+  for suite in trixie trixie-backports; do
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror:-http://deb.debian.org/debian} $suite main"
+  done >"$work/apt/sources.list"
+  apt=(-o "Dir::Etc::sourcelist=$work/apt/sources.list" -o Dir::Etc::sourceparts=/dev/null -o Dir::Etc::preferencesparts=/dev/null
+    -o "Dir::State::lists=$work/apt/lists" -o "Dir::State::status=$work/apt/status" -o "Dir::Cache=$work/apt/cache"
+    -o Dir::Etc::parts=/dev/null -o Debug::NoLocking=1 -o APT::Sandbox::User=root)
+  apt-get "${apt[@]}" -qq update
+  apt-get "${apt[@]}" -qq --yes --download-only --no-install-recommends --target-release trixie-backports install qemu-system-x86
+  for deb in "$work"/apt/cache/archives/*.deb; do dpkg -x "$deb" "$work/qemu/root"; done
+  rm -rf "$work"/qemu/root/usr/share/{doc,man,locale}
+  cat >"$work/qemu/qemu-system-x86_64" <<'SCRIPT'
+#!/bin/sh
+usr=${0%/*}/root/usr
+export QEMU_MODULE_DIR="$usr/lib/x86_64-linux-gnu/qemu"
+exec "$usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2" --library-path "$usr/lib/x86_64-linux-gnu" "$usr/bin/qemu-system-x86_64" \
+  -L "$usr/share/qemu" -L "$usr/share/seabios" "$@"
+SCRIPT
+  chmod +x "$work/qemu/qemu-system-x86_64"
+}
+
+if [[ -n ${COLO_QEMU:-} ]]; then
+  echo "$COLO_QEMU"
+elif is_new_enough qemu-system-x86_64; then
+  command -v qemu-system-x86_64
+else
+  mkdir -p "${cache%/*}"
+  exec 9>"$cache.lock"
+  flock 9
+  if [[ ! -x $program ]]; then
+    echo "qemu: fetching QEMU from Debian's trixie-backports" >&2
+    work=$(mktemp -d "$cache.XXXXXX")
+    trap 'rm -rf "$work"' EXIT
+    fetch "$work" >&2
+    is_new_enough "$work/qemu/qemu-system-x86_64" || { echo "qemu: error: the fetched QEMU does not run, or is older than 11" >&2; exit 1; }
+    rm -rf "$cache"
+    mv "$work/qemu" "$cache"
+  fi
+  echo "$program"
+fi

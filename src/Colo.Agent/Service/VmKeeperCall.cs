@@ -1,0 +1,35 @@
+using System.Net.Sockets;
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Agent.Service;
+
+/// <summary>Passes an order of the control plane to a VM's keeper. Failures are not logged, because orders repeat all the time.</summary>
+internal static class VmKeeperCall
+{
+    /// <summary>A keeper answers within a quarter of a second. This ends the call of a caller that has set no deadline.</summary>
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
+
+    public static async Task<VmReport> SendAsync(string socketDirectory, VmOrder order, CancellationToken token)
+    {
+        if (!VolumeRules.IsName(order.VmUid) || order.Token <= 0)
+        {
+            throw new RpcException(new(StatusCode.InvalidArgument, "vm_uid must be 1 to 63 of [a-z0-9-], and token must be above 0"));
+        }
+
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(Timeout);
+        try
+        {
+            using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+            string path = new VmDirectory(socketDirectory, order.VmUid, order.Token).KeeperSocket;
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), limit.Token);
+            await KeeperMessage.SendAsync(socket, order, limit.Token);
+            return await KeeperMessage.ReceiveAsync(socket, VmReport.Parser, limit.Token);
+        }
+        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+        {
+            throw new RpcException(new(StatusCode.NotFound, "the keeper does not answer"));
+        }
+    }
+}

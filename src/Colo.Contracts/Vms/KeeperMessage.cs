@@ -1,0 +1,29 @@
+using System.Net.Sockets;
+using Google.Protobuf;
+
+namespace Colo.Contracts;
+
+/// <summary>Sends and receives the one message of each direction on a connection to a VM's keeper.</summary>
+public static class KeeperMessage
+{
+    /// <summary>An order for 8 disks and 4 networks takes about 3 KiB.</summary>
+    private const int MaxBytes = 16 << 10;
+
+    public static async Task SendAsync(Socket socket, IMessage message, CancellationToken token)
+    {
+        await socket.SendAsync(message.ToByteArray(), token);
+        socket.Shutdown(SocketShutdown.Send);
+    }
+
+    /// <exception cref="IOException">The message is missing, malformed or too long.</exception>
+    public static async Task<T> ReceiveAsync<T>(Socket socket, MessageParser<T> parser, CancellationToken token)
+        where T : IMessage<T>
+    {
+        await using NetworkStream stream = new(socket);
+        byte[] buffer = new byte[MaxBytes];
+        int length = await stream.ReadAtLeastAsync(buffer, MaxBytes, throwOnEndOfStream: false, token);
+        return length is > 0 and < MaxBytes
+            ? parser.ParseFrom(buffer, 0, length)
+            : throw new IOException($"a message must have 1 to {MaxBytes - 1} bytes");
+    }
+}

@@ -1,0 +1,22 @@
+namespace Colo.Contracts;
+
+/// <summary>A virtual machine that survives the loss of its node. Its disks are ReplicatedVolumes, and it runs on their nodes.</summary>
+public sealed record ProtectedVirtualMachine
+{
+    public const string KindName = "ProtectedVirtualMachine";
+    public const string Plural = "protectedvirtualmachines";
+
+    /// <summary>API group and version of the object.</summary>
+    public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
+
+    /// <summary>Kind of the object.</summary>
+    public string Kind { get; init; } = KindName;
+
+    public required ObjectMetadata Metadata { get; init; }
+
+    /// <summary>Desired state of the VM.</summary>
+    public required VmSpec Spec { get; init; }
+
+    /// <summary>Current state of the VM. The operator writes it.</summary>
+    public VmStatus? Status { get; init; }
+}

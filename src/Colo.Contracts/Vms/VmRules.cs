@@ -1,0 +1,61 @@
+namespace Colo.Contracts;
+
+/// <param name="Path">The field that the error names.</param>
+/// <param name="Cel">The rule for the CRD, in which <c>self</c> is the spec with its defaults.</param>
+public sealed record VmRule(string Path, string Cel, string Message, Func<VmSpec, bool> Holds);
+
+/// <summary>A rule for updates. In CEL, <c>self</c> and <c>oldSelf</c> are specs. In C#, the old spec comes first.</summary>
+public sealed record VmChangeRule(string Path, string Cel, string Message, Func<VmSpec, VmSpec, bool> Holds);
+
+/// <summary>The rules that compare fields of a VM's spec. The limits of single fields are attributes in <see cref="VmSpec"/>.</summary>
+public static class VmRules
+{
+    /// <summary>With more processors, two VMs differ so often that nearly every answer needs a checkpoint.</summary>
+    public const int MaxLockstepCores = 8;
+
+    /// <summary>A virtio disk has a serial number of 20 characters.</summary>
+    internal const string DeviceNameAllowed = "1 to 20 lower-case letters, digits or '-'";
+
+    private const string IsRestart = "self.protection.mode != 'Lockstep'";
+
+    public static IReadOnlyList<VmRule> All { get; } =
+    [
+        new("cpu.cores", $"{IsRestart} || self.cpu.cores <= {MaxLockstepCores}",
+            $"must be at most {MaxLockstepCores} in mode Lockstep",
+            s => !IsLockstep(s) || s.Cpu.Cores <= MaxLockstepCores),
+        new("cpu.model", $"{IsRestart} || !(self.cpu.model in ['host', 'max'])",
+            "must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ",
+            s => !IsLockstep(s) || s.Cpu.Model is not ("host" or "max")),
+        new("disks", "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || a.volume == b.volume))",
+            "must have different names and different volumes",
+            s => s.Disks.All(a => s.Disks.Count(b => a.Name == b.Name || a.Volume == b.Volume) == 1)),
+        new("networks", "self.networks.all(a, self.networks.exists_one(b, a.name == b.name))",
+            "must have different names",
+            s => s.Networks.All(a => s.Networks.Count(b => a.Name == b.Name) == 1)),
+        new("networks",
+            "self.networks.all(n, has(n.bridge) && !has(n.networkAttachmentDefinition))"
+                + " || self.networks.all(n, !has(n.bridge) && has(n.networkAttachmentDefinition))",
+            "must either all have a bridge or all have a networkAttachmentDefinition",
+            s => s.Networks.All(n => n is { Bridge: not null, NetworkAttachmentDefinition: null })
+                || s.Networks.All(n => n is { Bridge: null, NetworkAttachmentDefinition: not null })),
+        new("protection.suspended", $"!self.protection.suspended || !({IsRestart})",
+            "needs mode Lockstep",
+            s => !s.Protection.Suspended || IsLockstep(s)),
+    ];
+
+    public static IReadOnlyList<VmChangeRule> Changes { get; } =
+    [
+        WhileRunning("cpu", (old, now) => old.Cpu == now.Cpu),
+        WhileRunning("memory", (old, now) => old.Memory == now.Memory),
+        WhileRunning("disks", (old, now) => old.Disks.SequenceEqual(now.Disks)),
+        WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
+    ];
+
+    private static bool IsLockstep(VmSpec spec) => spec.Protection.Mode == ProtectionMode.Lockstep;
+
+    private static VmChangeRule WhileRunning(string field, Func<VmSpec, VmSpec, bool> isSame) => new(
+        field,
+        $"!self.running || !oldSelf.running || self.{field} == oldSelf.{field}",
+        "cannot be changed while the VM runs, because there is no hot plug. Set running to false first",
+        (old, now) => !old.Running || !now.Running || isSame(old, now));
+}

@@ -1,0 +1,175 @@
+namespace Colo.Contracts;
+
+/// <summary>Current state of a VM.</summary>
+public sealed record VmStatus
+{
+    /// <summary>Summary of the VM's state. It is not updated while no operator runs.</summary>
+    public VmPhase Phase { get; init; }
+
+    /// <summary>Machine-readable reason for the phase, such as NeedsSecondNode.</summary>
+    public string Reason { get; init; } = "";
+
+    /// <summary>Explanation of the phase, such as "Not protected: needs a second node".</summary>
+    public string Message { get; init; } = "";
+
+    /// <summary>The record decides which VM may run. Do not edit it.</summary>
+    public VmRecord Record { get; init; } = new();
+
+    /// <summary>The checkpoints of mode Lockstep. Absent without a secondary VM.</summary>
+    public VmCheckpointStatus? Checkpoint { get; init; }
+
+    /// <summary>The conditions Ready and Protected.</summary>
+    public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
+
+    /// <summary>The metadata.generation on which this status is based.</summary>
+    public long? ObservedGeneration { get; init; }
+}
+
+public enum VmPhase
+{
+    Pending,
+    Starting,
+    Protected,
+    NotProtected,
+    FailingOver,
+    Stopping,
+    Stopped,
+}
+
+public sealed record VmCheckpointStatus
+{
+    /// <summary>Number of checkpoints that the primary's keeper has seen with this secondary VM.</summary>
+    public long Sequence { get; init; }
+
+    /// <summary>Time for which the last checkpoint paused the primary VM.</summary>
+    public Duration LastPause { get; init; }
+}
+
+/// <summary>Only the control plane changes the record, by compare-and-swap. Keepers get their orders from a stored record.</summary>
+public sealed record VmRecord
+{
+    /// <summary>Increases with each change. A keeper ignores orders of a lower revision.</summary>
+    public long Revision { get; init; }
+
+    /// <summary>Increases each time the VM boots or a secondary VM takes over.</summary>
+    public long Term { get; init; }
+
+    /// <summary>The token of the newest instance.</summary>
+    public long LastToken { get; init; }
+
+    /// <summary>The hardware with which the VM has booted.</summary>
+    public VmMachine? Machine { get; init; }
+
+    /// <summary>The instance that is connected to the network and writes to the disks.</summary>
+    public VmInstance? Primary { get; init; }
+
+    /// <summary>The instance that follows the primary in mode Lockstep.</summary>
+    public VmInstance? Secondary { get; init; }
+
+    /// <summary>The failover that is in progress.</summary>
+    public VmFailover? Failover { get; init; }
+
+    /// <summary>The last completed failover.</summary>
+    public VmFailover? LastFailover { get; init; }
+
+    /// <summary>Time at which the guest was requested to shut down.</summary>
+    public DateTimeOffset? ShutdownTime { get; init; }
+
+    /// <summary>The reason why the last primary ended.</summary>
+    public VmFailure? PrimaryFailure { get; init; }
+
+    /// <summary>The reason why the last secondary ended. Absent once the VM is protected again.</summary>
+    public VmFailure? SecondaryFailure { get; init; }
+
+    /// <summary>Result of the last request of a user. Its time is that of the request.</summary>
+    public RequestStatus? LastRequest { get; init; }
+}
+
+/// <summary>One QEMU process with its keeper. An instance that has ended never runs again.</summary>
+public sealed record VmInstance
+{
+    /// <summary>Name of the node.</summary>
+    public required string Node { get; init; }
+
+    /// <summary>Identifies the instance. It is also the fencing token with which the instance opens the disks.</summary>
+    public required long Token { get; init; }
+
+    /// <summary>Time at which the instance was recorded.</summary>
+    public DateTimeOffset CreationTime { get; init; }
+
+    /// <summary>Progress of the instance.</summary>
+    public InstanceStage Stage { get; init; }
+}
+
+public enum InstanceStage
+{
+    /// <summary>Its keeper has not answered yet.</summary>
+    Launching,
+
+    /// <summary>Its keeper has answered.</summary>
+    Started,
+
+    /// <summary>It is a secondary that may take over.</summary>
+    InSync,
+}
+
+public sealed record VmFailover
+{
+    /// <summary>The node on which the VM continues.</summary>
+    public required string Node { get; init; }
+
+    /// <summary>Cause of the failover.</summary>
+    public string Reason { get; init; } = "";
+
+    /// <summary>Time at which the failover was decided. The loss of a node was earlier, by the heartbeat timeout of the volumes.</summary>
+    public DateTimeOffset StartTime { get; init; }
+
+    /// <summary>True if the guest boots again. False if the secondary VM takes over.</summary>
+    public bool Reboots { get; init; }
+
+    /// <summary>Time from the decision until the VM ran on the new node.</summary>
+    public Duration? Duration { get; init; }
+}
+
+public sealed record VmFailure
+{
+    /// <summary>Description of the failure.</summary>
+    public string Message { get; init; } = "";
+
+    /// <summary>Time of the failure.</summary>
+    public DateTimeOffset Time { get; init; }
+
+    /// <summary>Number of failures in a row. The wait before the next attempt doubles with each.</summary>
+    public int Count { get; init; }
+}
+
+/// <summary>Everything that two instances of a VM must have in common.</summary>
+public sealed record VmMachine
+{
+    /// <summary>The container image with QEMU. Empty without Kubernetes.</summary>
+    public string Image { get; init; } = "";
+
+    /// <summary>The virtual processor.</summary>
+    public CpuSpec Cpu { get; init; } = new();
+
+    /// <summary>Memory of the guest.</summary>
+    public ByteQuantity Memory { get; init; }
+
+    /// <summary>The disks.</summary>
+    public IReadOnlyList<VmDisk> Disks { get; init; } = [];
+
+    /// <summary>The network interfaces, each with its MAC address.</summary>
+    public IReadOnlyList<VmNetworkSpec> Networks { get; init; } = [];
+}
+
+public sealed record VmDisk
+{
+    /// <summary>Name of the disk.</summary>
+    public required string Name { get; init; }
+
+    /// <summary>Name of the volume.</summary>
+    public required string Volume { get; init; }
+
+    /// <summary>UID of the volume.</summary>
+    public required string Uid { get; init; }
+}

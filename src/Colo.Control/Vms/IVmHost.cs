@@ -1,0 +1,60 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>What one VM needs from its control plane: pods and objects in Kubernetes, or processes and files on one machine.</summary>
+/// <remarks>Methods that change something throw <see cref="IOException"/> if they fail. The next reconcile repeats them.</remarks>
+public interface IVmHost
+{
+    /// <summary>The image for a VM that boots now.</summary>
+    string Image { get; }
+
+    /// <summary>The volume of this name in the VM's namespace, or null. Its status must show the latest known record.</summary>
+    ReplicatedVolume? FindVolume(string name);
+
+    /// <summary>The name of another VM that uses this volume or has the older claim to it, or null.</summary>
+    string? OtherUserOf(string volume);
+
+    /// <summary>False if the node is cordoned or excluded.</summary>
+    bool AcceptsVms(string node);
+
+    /// <summary>The VM's pods or processes.</summary>
+    IReadOnlyList<HostedInstance> Instances();
+
+    /// <summary>Stores the status with a changed record. Throws if the stored record is not the one that this reconcile has read.</summary>
+    Task StoreRecordAsync(VmStatus status, CancellationToken token);
+
+    /// <summary>Starts the keeper and <see cref="VmDirectory.QemuScript"/>. Does nothing if they exist.</summary>
+    /// <param name="isSecondary">The instance needs twice the guest's memory.</param>
+    Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token);
+
+    /// <summary>Kills the instance at once.</summary>
+    Task RemoveAsync(long instanceToken, CancellationToken token);
+
+    /// <summary>Requests a switchover of the volume to its secondary. Does not wait for it.</summary>
+    Task RequestSwitchoverAsync(string volume, string node, CancellationToken token);
+}
+
+/// <param name="Message">Why the instance has not started or has ended, or empty.</param>
+public sealed record HostedInstance(long Token, HostedState State, string Message = "");
+
+public enum HostedState
+{
+    Present,
+
+    /// <summary>The pod is evicted or deleted. QEMU runs until the end of its grace period.</summary>
+    Terminating,
+
+    /// <summary>QEMU has ended, or will never start.</summary>
+    Ended,
+}
+
+/// <param name="Time">Identifies the request.</param>
+public sealed record VmRequest(string Verb, DateTimeOffset Time)
+{
+    /// <summary>Moves the VM to the other node. In mode Restart, the guest shuts down and boots there.</summary>
+    public const string Failover = "failover";
+
+    /// <summary>Kills the primary VM.</summary>
+    public const string TestFailover = "test-failover";
+}

@@ -1,0 +1,132 @@
+using Colo.Contracts;
+using Grpc.Core;
+
+namespace Colo.Control;
+
+/// <summary>Repeats the latest order to one keeper in the background, so that a dead node does not delay a reconcile.</summary>
+internal sealed class KeeperLink : IAsyncDisposable
+{
+    /// <summary>A keeper answers within a quarter of a second.</summary>
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
+
+    private readonly IAgents agents;
+    private readonly string node;
+    private readonly TimeProvider time;
+    private readonly Action changed;
+    private readonly Lock guard = new();
+    private readonly Task running;
+    private VmOrder? order;
+    private CancellationTokenSource replaced = new(); // never disposed: it holds no timer
+    private VmReport? report;
+    private long? silentSince;
+    private long? agentSilentSince;
+
+    public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
+    {
+        (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
+        running = Task.Run(RunAsync);
+    }
+
+    public ObservedInstance Observe()
+    {
+        lock (guard)
+        {
+            return new() { Report = report, SilentFor = Since(silentSince), AgentSilentFor = Since(agentSilentSince) };
+        }
+    }
+
+    /// <param name="next">Null ends the link.</param>
+    public void Send(VmOrder? next)
+    {
+        lock (guard)
+        {
+            if (!Equals(next, order))
+            {
+                _ = replaced.CancelAsync();
+                (order, replaced) = (next, new());
+            }
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        Send(null);
+        await running;
+    }
+
+    private TimeSpan Since(long? start) => start is { } at ? time.GetElapsedTime(at) + TimeSpan.FromTicks(1) : TimeSpan.Zero;
+
+    private async Task RunAsync()
+    {
+        while (true)
+        {
+            (VmOrder? next, CancellationToken token) = (null, default);
+            lock (guard)
+            {
+                (next, token) = (order?.Clone(), replaced.Token);
+            }
+
+            if (next is null)
+            {
+                return;
+            }
+
+            if (!await TryCallAsync(next, token))
+            {
+                await Task.Delay(RetryPause, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    private async Task<bool> TryCallAsync(VmOrder next, CancellationToken token)
+    {
+        long start = time.GetTimestamp();
+        next.SeenVersion = report?.Version ?? 0;
+        try
+        {
+            VmReport answer = await agents.Client(node).SyncVmAsync(next, deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token);
+            ReportCheck.Require(answer);
+            bool isNews = answer.Version != next.SeenVersion || silentSince is not null;
+            lock (guard)
+            {
+                (report, silentSince, agentSilentSince) = (answer, null, null);
+            }
+
+            if (isNews)
+            {
+                changed();
+            }
+
+            // An older keeper, or a faulty node, might answer at once without news.
+            return isNews || time.GetElapsedTime(start) > RetryPause;
+        }
+        catch (Exception e) when (e is RpcException or InvalidDataException or ObjectDisposedException)
+        {
+            if (!token.IsCancellationRequested)
+            {
+                NoteSilence(start, agentAnswers: e is RpcException { StatusCode: StatusCode.NotFound or StatusCode.Unimplemented });
+            }
+
+            return false;
+        }
+    }
+
+    private void NoteSilence(long callStart, bool agentAnswers)
+    {
+        // A call that took much longer than its timeout shows a pause of this process, not of the node.
+        long since = time.GetElapsedTime(callStart) < 2 * CallTimeout ? callStart : time.GetTimestamp();
+        bool isNews = silentSince is null;
+        lock (guard)
+        {
+            // The keeper gets its own time to answer after its agent is back.
+            silentSince = agentAnswers && agentSilentSince is not null ? since : silentSince ?? since;
+            agentSilentSince = agentAnswers ? null : agentSilentSince ?? since;
+        }
+
+        if (isNews)
+        {
+            changed();
+        }
+    }
+}

@@ -1,0 +1,106 @@
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>Everything that <see cref="VmPlanner"/> decides on.</summary>
+/// <param name="Disks">Those of the running VM, or else those of the spec.</param>
+public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnlyList<ObservedDisk> Disks, DateTimeOffset Now)
+{
+    public ObservedInstance Primary { get; init; } = new();
+
+    public ObservedInstance Secondary { get; init; } = new();
+
+    public VmRequest? Request { get; init; }
+
+    public bool IsDeleted { get; init; }
+
+    public string Image { get; init; } = "";
+
+    public Func<string, bool> AcceptsVms { get; init; } = _ => true;
+
+    public bool WantsToRun => Spec.Running && !IsDeleted;
+
+    public bool WantsSecondary => WantsToRun && Spec.Protection is { Mode: ProtectionMode.Lockstep, Suspended: false };
+}
+
+/// <summary>A disk's volume, as its record and its status show it.</summary>
+public sealed record ObservedDisk(string Volume)
+{
+    public string Uid { get; init; } = "";
+
+    /// <summary>Why a VM cannot boot with this volume, or null.</summary>
+    public VmReason? Obstacle { get; init; }
+
+    public string Primary { get; init; } = "";
+
+    public string Secondary { get; init; } = "";
+
+    /// <summary>The record allows a failover.</summary>
+    public bool IsInSync { get; init; }
+
+    /// <summary>It is in sync, and both agents work.</summary>
+    public bool IsProtected { get; init; }
+
+    public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser)
+    {
+        if (volume is null)
+        {
+            return new(name) { Obstacle = new("VolumeMissing", $"the volume {name} does not exist") };
+        }
+
+        ReplicatedVolumeStatus status = volume.Status ?? new();
+        bool isReady = status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" });
+        return new(name)
+        {
+            Uid = volume.Metadata.Uid!,
+            Primary = status.CurrentPrimary,
+            Secondary = status.CurrentSecondary,
+            IsInSync = status.SecondaryState == SecondaryState.InSync,
+            IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
+            Obstacle =
+                otherUser is not null ? new("VolumeInUse", $"the volume {name} belongs to the VM {otherUser}")
+                : status.Consumers is [_, ..] ? new("VolumeInUse", $"a pod uses the volume {name}")
+                : volume.Spec.EffectiveCheckpointInterval is not null
+                    ? new("VolumeUnsuitable", $"the volume {name} must have mode HighAvailability and take no checkpoints")
+                : !isReady || volume.Metadata.DeletionTimestamp is not null
+                    ? new("VolumeNotReady", $"the volume {name} is {status.Phase}: {status.Message}")
+                : null,
+        };
+    }
+}
+
+/// <summary>An instance of the record, as its keeper and its host show it.</summary>
+public sealed record ObservedInstance
+{
+    /// <summary>The keeper's last report, which may be old. Null if there was none.</summary>
+    public VmReport? Report { get; init; }
+
+    /// <summary>Time since the first of the calls that have failed in a row.</summary>
+    public TimeSpan SilentFor { get; init; }
+
+    /// <summary>The same for the node's agent. It is zero if only the keeper is silent.</summary>
+    public TimeSpan AgentSilentFor { get; init; }
+
+    /// <summary>Null if there is no pod or process.</summary>
+    public HostedInstance? Hosted { get; init; }
+
+    public bool Answers => Report is not null && SilentFor == TimeSpan.Zero;
+
+    public VmState State => Report?.State ?? VmState.Idle;
+}
+
+/// <param name="Name">In CamelCase, for the status.</param>
+public sealed record VmReason(string Name, string Message);
+
+/// <summary>Either a change of the record, or the state to report while the record stays.</summary>
+public sealed record VmPlan(VmPhase Phase, VmReason Reason)
+{
+    /// <summary>The reconciler stores it, and plans again.</summary>
+    public VmRecord? Next { get; init; }
+
+    /// <summary>Reported when <see cref="Next"/> is stored.</summary>
+    public VolumeEvent? Event { get; init; }
+
+    /// <summary>The volumes whose primary should move to their secondary's node.</summary>
+    public IReadOnlyList<ObservedDisk> Switchovers { get; init; } = [];
+}

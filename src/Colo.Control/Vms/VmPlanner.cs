@@ -1,0 +1,464 @@
+using System.Security.Cryptography;
+using System.Text;
+using Colo.Contracts;
+
+namespace Colo.Control;
+
+/// <summary>
+/// Decides where a VM runs. It is a pure function, so the control plane may crash at any time. The volumes decide on nodes and failovers,
+/// and the VM follows its disks. README.md has the rules.
+/// </summary>
+public static class VmPlanner
+{
+    /// <summary>A pod may have to pull its image.</summary>
+    public static readonly TimeSpan LaunchTimeout = TimeSpan.FromMinutes(5);
+
+    /// <summary>A keeper may restart under its VM. The kubelet waits 10 s before it restarts a container a second time.</summary>
+    public static readonly TimeSpan KeeperTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>A switchover takes a second. An agent waits as long for a secondary VM before it promotes the disk without it.</summary>
+    public static readonly TimeSpan MoveTimeout = TimeSpan.FromSeconds(30);
+
+    public static readonly TimeSpan ShutdownTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>A primary that ends sooner counts as crashing, so its next boot waits.</summary>
+    private static readonly TimeSpan StableAfter = TimeSpan.FromMinutes(1);
+
+    /// <summary>Each attempt to protect a VM holds its packets for a moment, so attempts that fail become rare.</summary>
+    private static readonly TimeSpan LongestBackoff = TimeSpan.FromMinutes(5);
+
+    public static VmPlan Plan(VmInput input) =>
+        NoteProgress(input)
+        ?? TakeOver(input)
+        ?? DropSecondary(input)
+        ?? DropPrimary(input)
+        ?? AnswerRequest(input)
+        ?? Stop(input)
+        ?? MoveDisks(input)
+        ?? Boot(input)
+        ?? WaitForPrimary(input)
+        ?? Protect(input);
+
+    /// <summary>The goal of the primary. It leaves the lockstep only after the record has lost its secondary.</summary>
+    public static VmGoal PrimaryGoal(VmInput input) => input.Record switch
+    {
+        { Secondary.Stage: InstanceStage.InSync } => VmGoal.Protect,
+        { Secondary: { } secondary } when input.Primary.Report?.SecondaryToken == secondary.Token => VmGoal.Protect,
+        { Secondary: not null } when input.Secondary.Report is { State: VmState.Listening } listening
+            && listening.Qemu == input.Primary.Report?.Qemu => VmGoal.Protect,
+
+        // The lockstep may have begun, and the reports may not show it yet.
+        { Secondary: not null } => VmGoal.Unspecified,
+        { ShutdownTime: not null } => VmGoal.ShutDown,
+        _ => VmGoal.Run,
+    };
+
+    private static VmPlan? NoteProgress(VmInput input)
+    {
+        VmRecord record = input.Record;
+        return record switch
+        {
+            { Primary.Stage: InstanceStage.Launching } when input.Primary.Answers =>
+                Change(record with { Primary = record.Primary with { Stage = InstanceStage.Started } }),
+            { Secondary.Stage: InstanceStage.Launching } when input.Secondary.Answers =>
+                Change(record with { Secondary = record.Secondary with { Stage = InstanceStage.Started } }),
+            { Secondary: { Stage: InstanceStage.Started } secondary } when input.Secondary.State == VmState.Following
+                && input.Primary.State == VmState.Protected && input.Primary.Report!.SecondaryToken == secondary.Token =>
+                Change(
+                    record with { Secondary = secondary with { Stage = InstanceStage.InSync }, SecondaryFailure = null },
+                    new("Protected", $"The secondary VM on {secondary.Node} is in lockstep")),
+            { Failover: { } failover, Primary: { } primary, ShutdownTime: null }
+                when primary.Node == failover.Node && input.Primary.State == VmState.Running =>
+                Change(
+                    record with { Failover = null, LastFailover = failover with { Duration = new(input.Now - failover.StartTime) } },
+                    new("FailoverCompleted", $"The VM {(failover.Reboots ? "has booted" : "continues")} on {primary.Node}")),
+            _ => null,
+        };
+    }
+
+    /// <summary>
+    /// The records of all disks must name the secondary's node first. Their promotions wait for the VM's decision. If one disk cannot move,
+    /// the secondary is dropped, and every disk keeps its latest write.
+    /// </summary>
+    private static VmPlan? TakeOver(VmInput input)
+    {
+        if (input.Record is not { Secondary: { Stage: InstanceStage.InSync } secondary } record
+            || !input.Disks.All(disk => disk.Primary == secondary.Node) || EndOf(secondary, input.Secondary, input.Now) is not null)
+        {
+            return null;
+        }
+
+        VmFailover failover = record.Failover ?? NewFailover(input, secondary.Node, $"its disks have moved to {secondary.Node}");
+        return Change(
+            record with
+            {
+                Term = record.Term + 1,
+                Primary = secondary with { Stage = InstanceStage.Started },
+                Secondary = null,
+                Failover = failover,
+            },
+            new("TakingOver", $"The secondary VM on {secondary.Node} takes over, because {failover.Reason}", IsWarning: true));
+    }
+
+    private static VmPlan? DropSecondary(VmInput input)
+    {
+        if (input.Record is not { Secondary: { } secondary } record)
+        {
+            return null;
+        }
+
+        VmRecord next = record with { Secondary = null, Failover = record.Primary is null ? Rebooting(record.Failover) : null };
+        if (!input.WantsSecondary && record.Primary is not null)
+        {
+            return Change(next, new("ProtectionEnded", $"The secondary VM on {secondary.Node} is removed"));
+        }
+
+        return FaultOfSecondary(input, secondary) is { } fault
+            ? Change(
+                next with { SecondaryFailure = Failure(input, fault, record.SecondaryFailure?.Count ?? 0) },
+                new("ProtectionLost", $"Not protected: {fault}", IsWarning: true))
+            : null;
+    }
+
+    private static string? FaultOfSecondary(VmInput input, VmInstance secondary)
+    {
+        (ObservedInstance seen, ObservedInstance primary, string node) = (input.Secondary, input.Primary, secondary.Node);
+        if (EndOf(secondary, seen, input.Now) is { } end)
+        {
+            return $"the secondary VM on {node} has ended: {end}";
+        }
+
+        if (input.Disks.FirstOrDefault(d => d.Primary != node && !(d.Secondary == node && d.IsInSync)) is { } disk)
+        {
+            return $"the volume {disk.Volume} is not in sync on {node}";
+        }
+
+        if (secondary.Stage != InstanceStage.InSync && (input.Record.Primary is null || input.Disks.Any(d => d.Primary == node)))
+        {
+            return $"a failover began before the secondary VM on {node} was ready";
+        }
+
+        if (input.Record.Failover is { } failover)
+        {
+            // The primary's reports do not count now, because its disks are being taken away.
+            return input.Now - failover.StartTime > MoveTimeout ? $"the disks have not moved to {node}" : null;
+        }
+
+        // If the primary is silent too, its node may be dead, and the secondary is needed.
+        return !primary.Answers ? null
+            : seen.Hosted?.State == HostedState.Terminating ? $"the pod of the secondary VM on {node} is being deleted"
+            : (secondary.Stage == InstanceStage.Launching ? seen.AgentSilentFor : seen.SilentFor) >= input.Spec.Protection.HeartbeatTimeout
+                ? $"the secondary VM on {node} does not answer"
+            : primary.State == VmState.Isolated && primary.Report!.SecondaryToken == secondary.Token
+                && !input.Disks.Any(d => d.Primary == node)
+                ? $"the primary VM cannot reach the secondary VM on {node}: {primary.Report.Message}"
+            : seen.Report is { Qemu.Length: > 0 } && seen.Report.Qemu != primary.Report!.Qemu
+                ? $"the nodes have different QEMU builds: {primary.Report.Qemu} on {input.Record.Primary!.Node}, "
+                    + $"{seen.Report.Qemu} on {node}"
+            : null;
+    }
+
+    private static VmPlan? DropPrimary(VmInput input)
+    {
+        if (input.Record is not { Primary: { } primary } record)
+        {
+            return null;
+        }
+
+        VmRecord next = record with { Primary = null, ShutdownTime = null };
+        string? end = EndOf(primary, input.Primary, input.Now);
+        if (record.ShutdownTime is { } since && (end is not null || input.Now - since > ShutdownTimeout))
+        {
+            return Change(next, new("Stopped", end is null ? "The guest did not shut down, so it was powered off" : "The VM has stopped"));
+        }
+
+        // The volumes decide whether their node is dead. They wait longer for an agent that restarts, and may be set to Manual.
+        bool isNodeLost = input.Primary.AgentSilentFor >= input.Spec.Protection.HeartbeatTimeout
+            && (!input.WantsToRun || !input.Disks.Any(disk => disk.Primary == primary.Node));
+        if (end is null && !isNodeLost)
+        {
+            return null;
+        }
+
+        string reason = end is null ? $"{primary.Node} does not answer" : $"the VM on {primary.Node} has ended: {end}";
+        bool isCrashing = end is not null && input.Now - primary.CreationTime < StableAfter;
+        VmFailover? failover =
+            record.Secondary is { Stage: InstanceStage.InSync } secondary && input.Primary.State != VmState.PoweredOff
+                ? record.Failover ?? NewFailover(input, secondary.Node, reason)
+            : end is null ? NewFailover(input, input.Disks[0].Primary, reason) with { Reboots = true }
+            : Rebooting(record.Failover);
+        return Change(
+            next with
+            {
+                Failover = failover,
+                Secondary = failover is { Reboots: false } ? record.Secondary : null,
+                PrimaryFailure = Failure(input, reason, isCrashing ? record.PrimaryFailure?.Count ?? 0 : 0),
+            },
+            new("PrimaryLost", Sentence(reason), IsWarning: true));
+    }
+
+    private static VmPlan? AnswerRequest(VmInput input)
+    {
+        VmRecord record = input.Record;
+        if (input.Request is not { } request || request.Time == record.LastRequest?.Time)
+        {
+            return null;
+        }
+
+        VmPlan state = Plan(input with { Request = null });
+        if (state.Next is not null)
+        {
+            return state;
+        }
+
+        string? refusal =
+            request.Verb is not (VmRequest.Failover or VmRequest.TestFailover)
+                ? $"allowed: {VmRequest.Failover}, {VmRequest.TestFailover}"
+            : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
+            : state.Phase != VmPhase.Protected ? state.Reason.Message
+            : null;
+        RequestStatus answer = new() { Verb = request.Verb, Time = request.Time };
+        if (refusal is not null)
+        {
+            return Change(
+                record with { LastRequest = answer with { Outcome = RequestOutcome.Refused, Message = refusal } },
+                new("RequestRefused", $"The {request.Verb} was refused: {refusal}", IsWarning: true));
+        }
+
+        string node = record.Secondary?.Node ?? OtherNode(input.Disks[0], record.Primary!.Node);
+        return Change(
+            record with
+            {
+                LastRequest = answer with { Outcome = RequestOutcome.Accepted, Message = $"The VM moves to {node}" },
+                Failover = NewFailover(input, node, $"a {request.Verb} was requested") with { Reboots = record.Secondary is null },
+                Primary = request.Verb == VmRequest.TestFailover ? null : record.Primary,
+                ShutdownTime = request.Verb == VmRequest.Failover && record.Secondary is null ? input.Now : null,
+            },
+            new("RequestAccepted", $"The VM moves to {node}, because a {request.Verb} was requested"));
+    }
+
+    private static VmPlan? Stop(VmInput input)
+    {
+        VmRecord record = input.Record;
+        if (record.Primary is not { } primary)
+        {
+            return input.WantsToRun ? null
+                : record is { Secondary: null, Failover: null } ? new(VmPhase.Stopped, new("Stopped", "Stopped"))
+                : Change(record with { Secondary = null, Failover = null });
+        }
+
+        if (record.ShutdownTime is not null)
+        {
+            return new(VmPhase.Stopping, new("ShuttingDown", $"The guest on {primary.Node} is shutting down"));
+        }
+
+        bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
+        return input.WantsToRun && !isEvicted ? null
+            : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
+            : Change(record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The guest is requested to shut down"));
+    }
+
+    /// <summary>The first half of a failover that no volume has begun by itself.</summary>
+    private static VmPlan? MoveDisks(VmInput input)
+    {
+        VmRecord record = input.Record;
+        if (record is { Failover: null, Primary: { } primary, Secondary: { Stage: InstanceStage.InSync } secondary })
+        {
+            string? reason =
+                input.Disks.FirstOrDefault(disk => disk.Primary == secondary.Node) is { } moved
+                    ? $"the volume {moved.Volume} has moved to {secondary.Node}"
+                : input.Primary.Hosted?.State == HostedState.Terminating ? $"its pod on {primary.Node} is being deleted"
+                : !input.AcceptsVms(primary.Node) && input.AcceptsVms(secondary.Node) ? $"{primary.Node} is being drained"
+                : null;
+            return reason is null ? null : Change(record with { Failover = NewFailover(input, secondary.Node, reason) });
+        }
+
+        return record.Failover is { } failover && record.Primary?.Node != failover.Node && input.Now - failover.StartTime <= MoveTimeout
+            && input.Disks.Where(disk => disk.Secondary == failover.Node && disk.IsInSync).ToList() is [_, ..] disks
+            ? FailingOver(failover) with { Switchovers = disks }
+            : record is { Primary: null, Secondary: not null, Failover: { } waiting } ? FailingOver(waiting)
+            : null;
+    }
+
+    private static VmPlan? Boot(VmInput input)
+    {
+        VmRecord record = input.Record;
+        if (record.Primary is not null)
+        {
+            return null;
+        }
+
+        if (input.Disks.Select(disk => disk.Obstacle).OfType<VmReason>().FirstOrDefault() is { } obstacle)
+        {
+            return record.Failover is { } failover && obstacle.Name == "VolumeNotReady"
+                ? FailingOver(failover)
+                : new(VmPhase.Pending, obstacle with { Message = $"Not running: {obstacle.Message}" });
+        }
+
+        // The first boot after a failure does not wait.
+        if (record.PrimaryFailure is { Count: > 1 } failure && input.Now < RetryTime(failure))
+        {
+            return new(VmPhase.Pending, new("BackOff", $"Not running: {failure.Message}. The next attempt is at {RetryTime(failure):u}"));
+        }
+
+        string node = input.Disks[0].Primary;
+        if (input.Disks.FirstOrDefault(disk => disk.Primary != node && disk.Secondary != node) is { } distant)
+        {
+            return new(VmPhase.Pending, new("DisksApart", $"Not running: {Apart(input.Disks[0], distant)}"));
+        }
+
+        VmInstance primary = NewInstance(input, node);
+        return Change(
+            record with
+            {
+                Term = record.Term + 1,
+                LastToken = primary.Token,
+                Machine = MachineOf(input),
+                Primary = primary,
+                Secondary = null,
+                SecondaryFailure = null,
+                Failover = record.Failover is { } moving ? moving with { Node = node, Reboots = true } : null,
+            },
+            new("Booting", $"The VM boots on {node}"));
+    }
+
+    private static VmPlan? WaitForPrimary(VmInput input)
+    {
+        (VmRecord record, ObservedInstance seen) = (input.Record, input.Primary);
+        string node = record.Primary!.Node;
+        return record.Failover is { } failover ? FailingOver(failover)
+            : record.Primary.Stage == InstanceStage.Launching || (seen.Answers && seen.State is VmState.Idle or VmState.Starting)
+                ? new(VmPhase.Starting, new("Starting", $"Starting on {node}{Detail(seen.Hosted?.Message)}"))
+            : !seen.Answers ? NotProtected("PrimarySilent", $"the keeper of the VM on {node} does not answer")
+            : null;
+    }
+
+    private static VmPlan Protect(VmInput input)
+    {
+        VmRecord record = input.Record;
+        string node = record.Primary!.Node;
+        if (record.Secondary is { } secondary)
+        {
+            return secondary.Stage != InstanceStage.InSync
+                    ? NotProtected("StartingSecondary", $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
+                : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
+                    ? NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} does not follow")
+                : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}");
+        }
+
+        VmPlan plan = PlaceSecondary(input, node);
+
+        // The disks return to the VM's node, because their secondary's node is the one on which the VM can continue.
+        return plan.Next is null && input.AcceptsVms(node)
+            ? plan with { Switchovers = [.. input.Disks.Where(disk => disk.Secondary == node && disk.IsProtected)] }
+            : plan;
+    }
+
+    private static VmPlan PlaceSecondary(VmInput input, string node)
+    {
+        VmRecord record = input.Record;
+        string other = OtherNode(input.Disks[0], node);
+        if (input.Disks.FirstOrDefault(disk => !disk.IsProtected) is { } unprotected)
+        {
+            return NotProtected("NeedsSecondNode", $"needs a second node. The volume {unprotected.Volume} has no secondary in sync");
+        }
+
+        if (input.Disks.FirstOrDefault(disk => disk.Primary != other && disk.Secondary != other) is { } distant)
+        {
+            return NotProtected("DisksApart", Apart(input.Disks[0], distant));
+        }
+
+        if (!input.WantsSecondary)
+        {
+            return input.Spec.Protection.Suspended
+                ? NotProtected("Suspended", $"protection is suspended. If {node} is lost, the VM boots again on {other}")
+                : Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
+        }
+
+        if (!input.AcceptsVms(other))
+        {
+            return NotProtected("NeedsSecondNode", $"needs a second node. {other} is cordoned or excluded");
+        }
+
+        if (input.Disks.FirstOrDefault(disk => disk.Secondary != other) is { } away)
+        {
+            return NotProtected("DisksMoving", $"the primary of the volume {away.Volume} must leave {other} first");
+        }
+
+        if (record.SecondaryFailure is { } failure && (input.Now < RetryTime(failure) || input.Primary.State != VmState.Running))
+        {
+            return NotProtected("SecondaryFailed", $"{failure.Message}. The next attempt is at {RetryTime(failure):u}");
+        }
+
+        if (input.Primary.State != VmState.Running)
+        {
+            return NotProtected("StartingSecondary", "the VM is leaving its former secondary");
+        }
+
+        VmInstance secondary = NewInstance(input, other);
+        return Change(
+            record with { LastToken = secondary.Token, Secondary = secondary },
+            new("StartingSecondary", $"A secondary VM starts on {other}"));
+    }
+
+    /// <summary>Returns why the instance cannot run any more, or null.</summary>
+    private static string? EndOf(VmInstance instance, ObservedInstance seen, DateTimeOffset now) =>
+        seen.State == VmState.Failed ? seen.Report!.Message
+        : seen.State == VmState.PoweredOff ? "the guest has shut down"
+        : seen.Hosted is { State: HostedState.Ended } ended ? ended.Message
+        : instance.Stage == InstanceStage.Launching
+            ? now - instance.CreationTime > LaunchTimeout ? $"it did not start{Detail(seen.Hosted?.Message)}" : null
+        : seen.Hosted is null ? "it was deleted"
+        : seen.SilentFor - seen.AgentSilentFor > KeeperTimeout ? "its keeper does not answer"
+        : null;
+
+    /// <summary>The token follows the clock, so that it also exceeds those of an earlier VM with the same volumes.</summary>
+    private static VmInstance NewInstance(VmInput input, string node) =>
+        new() { Node = node, Token = Math.Max(input.Record.LastToken + 1, input.Now.ToUnixTimeMilliseconds()), CreationTime = input.Now };
+
+    private static VmMachine MachineOf(VmInput input) => new()
+    {
+        Image = input.Image,
+        Cpu = input.Spec.Cpu,
+        Memory = input.Spec.Memory,
+        Disks = [.. input.Spec.Disks.Zip(input.Disks, (spec, seen) => new VmDisk { Name = spec.Name, Volume = spec.Volume, Uid = seen.Uid })],
+        Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
+    };
+
+    /// <summary>The first byte marks a locally administered unicast address.</summary>
+    private static string MacOf(string uid, string network) =>
+        "52" + string.Concat(SHA256.HashData(Encoding.UTF8.GetBytes($"{uid}/{network}")).Take(5).Select(b => $":{b:x2}"));
+
+    private static string OtherNode(ObservedDisk disk, string node) => disk.Secondary == node ? disk.Primary : disk.Secondary;
+
+    private static string Apart(ObservedDisk first, ObservedDisk other) =>
+        $"the volume {first.Volume} is on {first.Primary} and {first.Secondary}, but {other.Volume} is on {other.Primary} and "
+        + $"{other.Secondary}. Give all volumes of the VM the same spec.placement";
+
+    private static VmFailover NewFailover(VmInput input, string node, string reason) =>
+        new() { Node = node, Reason = reason, StartTime = input.Now };
+
+    private static VmFailover? Rebooting(VmFailover? failover) => failover is null ? null : failover with { Reboots = true };
+
+    private static VmFailure Failure(VmInput input, string message, int earlier) =>
+        new() { Message = message, Time = input.Now, Count = earlier + 1 };
+
+    private static DateTimeOffset RetryTime(VmFailure failure) =>
+        failure.Time + TimeSpan.FromSeconds(Math.Min(Math.Pow(2, failure.Count - 1), LongestBackoff.TotalSeconds));
+
+    private static string Detail(string? message) => string.IsNullOrEmpty(message) ? "" : $". {Sentence(message)}";
+
+    private static string Sentence(string text) => text.StartsWith("the ", StringComparison.Ordinal) ? "T" + text[1..] : text;
+
+    private static VmPlan Protected(VmInput input, string text) =>
+        new(VmPhase.Protected, new("Protected", $"Protected: {text}{Detail(input.Primary.Report?.Message)}"));
+
+    private static VmPlan NotProtected(string reason, string text) => new(VmPhase.NotProtected, new(reason, $"Not protected: {text}"));
+
+    private static VmPlan FailingOver(VmFailover failover) =>
+        new(VmPhase.FailingOver, new("FailingOver", $"Failing over to {failover.Node}, because {failover.Reason}"));
+
+    /// <summary>The phase of such a plan is not used. The next plan gives it.</summary>
+    private static VmPlan Change(VmRecord next, VolumeEvent? happened = null) =>
+        new(VmPhase.Pending, new("", "")) { Next = next with { Revision = next.Revision + 1 }, Event = happened };
+}

@@ -1,0 +1,207 @@
+using Colo.Contracts;
+using Wire = Google.Protobuf.WellKnownTypes;
+
+namespace Colo.Control;
+
+/// <summary>Reconciles one VM: observe, plan, store the record, then act on the stored record. Calls must not overlap.</summary>
+/// <param name="changed">Called on any thread when a keeper has news. The caller should reconcile again.</param>
+public sealed class VmReconciler(IAgents agents, TimeProvider time, Action changed) : IAsyncDisposable
+{
+    /// <summary>Timeouts are running.</summary>
+    private static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan IdleRecheck = TimeSpan.FromSeconds(2);
+
+    /// <summary>A failover repeats a refused switchover soon. Otherwise the volume may have a reason to move away again.</summary>
+    private static readonly TimeSpan UrgentSwitchoverGap = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan SwitchoverGap = TimeSpan.FromSeconds(30);
+
+    /// <summary>A failover needs four changes in a row. The rest of a longer series waits for the next reconcile.</summary>
+    private const int MaxChanges = 8;
+
+    private readonly Dictionary<long, KeeperLink> links = [];
+    private readonly Dictionary<string, (string Node, long At)> switchovers = new(StringComparer.Ordinal);
+
+    /// <returns>The status to publish. Its record is already stored.</returns>
+    /// <exception cref="IOException">The record could not be stored.</exception>
+    public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
+    {
+        VmStatus status = vm.Status ?? new();
+        VmInput input = Observe(vm, status.Record, request, host);
+        VmPlan plan = VmPlanner.Plan(input);
+        List<VolumeEvent> events = [];
+        for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
+        {
+            events.AddRange(plan.Event is { } happened ? [happened] : []);
+            input = Observe(vm, next, request, host);
+            plan = VmPlanner.Plan(input);
+        }
+
+        bool hasNewRecord = input.Record.Revision != status.Record.Revision;
+        status = plan.Next is null ? StatusOf(vm, input, plan) : status with { Record = input.Record };
+        if (hasNewRecord)
+        {
+            await host.StoreRecordAsync(status, token);
+        }
+
+        await SendOrdersAsync(input);
+        bool isSteady = plan.Next is null && plan.Phase is VmPhase.Protected or VmPhase.Stopped;
+        try
+        {
+            await LaunchAndRemoveAsync(input, host, token);
+            await RequestSwitchoversAsync(plan, host, token);
+        }
+        catch (IOException e)
+        {
+            events.Add(new("ActionFailed", e.Message, IsWarning: true));
+            return new(status, events, IdleRecheck);
+        }
+
+        return new(status, events, isSteady || plan.Phase == VmPhase.Pending ? IdleRecheck : BusyRecheck);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (KeeperLink link in links.Values)
+        {
+            await link.DisposeAsync();
+        }
+
+        links.Clear();
+    }
+
+    private VmInput Observe(ProtectedVirtualMachine vm, VmRecord record, VmRequest? request, IVmHost host)
+    {
+        IReadOnlyList<HostedInstance> hosted = host.Instances();
+        IEnumerable<ObservedDisk> disks = (record.Primary ?? record.Secondary) is null
+            ? vm.Spec.Disks.Select(disk => ObservedDisk.Of(disk.Volume, host.FindVolume(disk.Volume), host.OtherUserOf(disk.Volume)))
+            : record.Machine!.Disks.Select(disk => ObservedDisk.Of(
+                disk.Volume, host.FindVolume(disk.Volume) is { } found && found.Metadata.Uid == disk.Uid ? found : null, otherUser: null));
+        return new(vm.Metadata.Uid!, vm.Spec, record, [.. disks], time.GetUtcNow())
+        {
+            Primary = Seen(record.Primary),
+            Secondary = Seen(record.Secondary),
+            Request = request,
+            IsDeleted = vm.Metadata.DeletionTimestamp is not null,
+            Image = host.Image,
+            AcceptsVms = host.AcceptsVms,
+        };
+
+        ObservedInstance Seen(VmInstance? instance) => instance is null ? new()
+            : (links.GetValueOrDefault(instance.Token)?.Observe() ?? new()) with
+            {
+                Hosted = hosted.FirstOrDefault(h => h.Token == instance.Token),
+            };
+    }
+
+    private async Task SendOrdersAsync(VmInput input)
+    {
+        VmRecord record = input.Record;
+        VmGoal goal = VmPlanner.PrimaryGoal(input);
+        Send(record.Primary, goal, goal != VmGoal.Protect ? null : input.Secondary.Report?.Endpoint ?? new());
+        Send(record.Secondary, VmGoal.Follow, secondary: null);
+        foreach (long token in links.Keys.Where(token => token != record.Primary?.Token && token != record.Secondary?.Token).ToList())
+        {
+            await links[token].DisposeAsync();
+            links.Remove(token);
+        }
+
+        void Send(VmInstance? instance, VmGoal goal, VmEndpoint? secondary)
+        {
+            if (instance is null)
+            {
+                return;
+            }
+
+            VmOrder order = new()
+            {
+                VmUid = input.Uid,
+                Token = instance.Token,
+                Revision = record.Revision,
+                Goal = goal,
+                Machine = VolumeDocument.ToJson(record.Machine),
+                Secondary = secondary is null ? null : new(secondary) { Token = record.Secondary!.Token },
+                CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
+                HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
+            };
+            if (links.TryGetValue(instance.Token, out KeeperLink? link))
+            {
+                link.Send(order);
+            }
+            else
+            {
+                links[instance.Token] = new(agents, instance.Node, order, time, changed);
+            }
+        }
+    }
+
+    private static async Task LaunchAndRemoveAsync(VmInput input, IVmHost host, CancellationToken token)
+    {
+        VmRecord record = input.Record;
+
+        // A higher token belongs to a record that is newer than this one.
+        foreach (HostedInstance former in host.Instances()
+            .Where(h => h.Token <= record.LastToken && h.Token != record.Primary?.Token && h.Token != record.Secondary?.Token))
+        {
+            await host.RemoveAsync(former.Token, token);
+        }
+
+        if (record.Primary is { Stage: InstanceStage.Launching } primary && input.Primary.Hosted is null)
+        {
+            await host.LaunchAsync(primary, record.Machine!, isSecondary: false, token);
+        }
+
+        if (record.Secondary is { Stage: InstanceStage.Launching } secondary && input.Secondary.Hosted is null)
+        {
+            await host.LaunchAsync(secondary, record.Machine!, isSecondary: true, token);
+        }
+    }
+
+    private async Task RequestSwitchoversAsync(VmPlan plan, IVmHost host, CancellationToken token)
+    {
+        TimeSpan gap = plan.Phase == VmPhase.FailingOver ? UrgentSwitchoverGap : SwitchoverGap;
+        foreach (ObservedDisk disk in plan.Switchovers)
+        {
+            if (!switchovers.TryGetValue(disk.Volume, out (string Node, long At) last)
+                || last.Node != disk.Secondary || time.GetElapsedTime(last.At) >= gap)
+            {
+                await host.RequestSwitchoverAsync(disk.Volume, disk.Secondary, token);
+                switchovers[disk.Volume] = (disk.Secondary, time.GetTimestamp());
+            }
+        }
+    }
+
+    private static VmStatus StatusOf(ProtectedVirtualMachine vm, VmInput input, VmPlan plan)
+    {
+        bool isReady = input.Primary is { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected };
+        return new()
+        {
+            Phase = plan.Phase,
+            Reason = plan.Reason.Name,
+            Message = plan.Reason.Message,
+            Record = input.Record,
+            Checkpoint = input.Record.Secondary is not null && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
+                ? new() { Sequence = seen.Checkpoints, LastPause = new(pause.ToTimeSpan()) }
+                : null,
+            Conditions =
+            [
+                Condition(ConditionType.Ready, isReady, isReady ? new("Running", $"Runs on {input.Record.Primary!.Node}") : plan.Reason),
+                Condition(ConditionType.Protected, plan.Phase == VmPhase.Protected, plan.Reason),
+            ],
+            ObservedGeneration = vm.Metadata.Generation,
+        };
+
+        VolumeCondition Condition(string type, bool holds, VmReason reason) => new()
+        {
+            Type = type,
+            Status = holds ? "True" : "False",
+            Reason = reason.Name,
+            Message = reason.Message,
+            LastTransitionTime = vm.Status?.Conditions.FirstOrDefault(c => c.Type == type && c.Status == "True" == holds)?.LastTransitionTime
+                ?? input.Now,
+            ObservedGeneration = vm.Metadata.Generation,
+        };
+    }
+}
+
+/// <param name="Recheck">The next reconcile is due after this time, or when a keeper, a pod or a volume has changed.</param>
+public sealed record VmOutcome(VmStatus Status, IReadOnlyList<VolumeEvent> Events, TimeSpan Recheck);
