@@ -113,7 +113,8 @@ public sealed partial class PrimaryReplica
 
         if (status != BlockStatus.Ok)
         {
-            throw CheckpointFailed(with.Link.CheckpointFailure ?? $"the secondary answered {status}");
+            throw CheckpointFailed(with.Link.CheckpointFailure
+                ?? (status == BlockStatus.NotPermitted ? SecondaryReplica.FollowedRefusal : $"the secondary answered {status}"));
         }
 
         CheckpointReport report = new(Epoch, pause, time.GetElapsedTime(begun), time.GetUtcNow());

@@ -35,6 +35,10 @@ public sealed partial class Replica
         await metadata.UpdateAsync(
             s => term > s.Spec.Term && acceptDataLoss != (s.ForcedTerm == term) ? s with { ForcedTerm = acceptDataLoss ? term : 0 } : s,
             always: true);
+        if (acceptDataLoss)
+        {
+            secondary?.Replica.Follower?.Leave("a user forces a failover");
+        }
     }
 
     /// <summary>Makes the open secondary the primary. The record must already name this node.</summary>
@@ -58,6 +62,7 @@ public sealed partial class Replica
             PlainExportName = "",
             RecoveryPoint = requested == RecoveryPoint.Unspecified ? before.Spec.RecoveryPoint : requested,
         };
+        EndFollowerIfLate();
         VolumeRecord? record = await RecordCheck.RequireAsync(RecordsOf(spec), spec, environment.NodeName, CancellationToken.None);
         await GrowForPromotionAsync(record);
         spec = spec with { SizeBytes = SizeBytes };
@@ -74,6 +79,17 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
         }
 
+        Follower? follower = await AwaitFollowerAsync(record!);
+        if (follower?.TryBeginPromotion() == true)
+        {
+            // The VM's memory matches its view, whatever the caller asked for.
+            (promotedFollower, waitForSecondary, spec) = (follower, false, spec with { RecoveryPoint = RecoveryPoint.LastCheckpoint });
+        }
+        else
+        {
+            follower = null;
+        }
+
         long start = environment.Time.GetTimestamp();
         try
         {
@@ -88,7 +104,7 @@ public sealed partial class Replica
 
             await metadata.UpdateAsync(s => s with
             {
-                Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false,
+                Spec = spec, HighestTerm = term, Promoting = true, Started = false, Stopped = false, FollowerToken = follower?.Token ?? 0,
 
                 // A loss needs no report if a resync has repaired it.
                 HasUnreportedLoss = s.HasUnreportedLoss && lineage!.Record.MayMissWrites,
@@ -105,6 +121,7 @@ public sealed partial class Replica
         }
 
         ClearFault();
+        follower?.CompletePromotion();
         TimeSpan took = environment.Time.GetElapsedTime(start);
         primary.PromotedIn(took);
         log.Promoted(uid, term, spec.RecoveryPoint, took.TotalMilliseconds);

@@ -143,6 +143,7 @@ public sealed partial class Replica
     {
         try
         {
+            await FenceFormerGuestsAsync(from);
             return await PrimaryRole.OpenAsync(environment, metadata, files, storage, from, start, OnPrimaryEnded);
         }
         catch

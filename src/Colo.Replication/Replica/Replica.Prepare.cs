@@ -188,7 +188,8 @@ public sealed partial class Replica
             bool mayChoose = known.NeedsBuffers && files.Buffers(known.Spec).Read().Phase == EpochPhase.Viewless;
             ReplicaSpec merged = MergeSpec(known, spec);
             merged = mayChoose ? merged with { RecoveryPoint = spec.RecoveryPoint } : merged;
-            await metadata.UpdateAsync(s => s with { Spec = merged, Released = false });
+            long followerToken = merged.RecoveryPoint == RecoveryPoint.LatestWrite && mayChoose ? 0 : known.FollowerToken;
+            await metadata.UpdateAsync(s => s with { Spec = merged, Released = false, FollowerToken = followerToken });
             return;
         }
 
@@ -206,6 +207,7 @@ public sealed partial class Replica
             Started = false,
             Stopped = false,
             Promoting = continuesPromotion,
+            FollowerToken = spec.Role == Role.Primary ? s.FollowerToken : 0,
             Released = false,
             PeerGeneration = "",
             CheckpointSequence = 0,

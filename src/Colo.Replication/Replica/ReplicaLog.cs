@@ -105,4 +105,10 @@ internal static partial class ReplicaLog
         LogLevel.Warning,
         "volume {Volume} term {Term}: verify: {Bytes} bytes could be read from one disk only, and are copied to the other")]
     public static partial void SectorsRepaired(this ILogger log, string volume, long term, long bytes);
+
+    [LoggerMessage(1430, LogLevel.Information, "volume {Volume}: the secondary VM with fencing token {Token} follows")]
+    public static partial void Following(this ILogger log, string volume, long token);
+
+    [LoggerMessage(1431, LogLevel.Information, "volume {Volume}: the secondary VM with fencing token {Token} no longer follows: {Reason}")]
+    public static partial void FollowerEnded(this ILogger log, string volume, long token, string reason);
 }

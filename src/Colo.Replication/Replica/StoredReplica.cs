@@ -46,6 +46,10 @@ public sealed record StoredReplica
     /// <summary>A promotion has not yet committed or dropped its buffers. A restart continues it.</summary>
     public bool Promoting { get; init; }
 
+    /// <summary>The fencing token of the secondary VM for which the disk is promoted, until the lineage has it. Otherwise 0.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long FollowerToken { get; init; }
+
     /// <summary>A promotion to the last checkpoint is incomplete. Without the buffers, the disk may be inconsistent.</summary>
     [JsonIgnore]
     public bool NeedsBuffers => Promoting && Spec.RecoveryPoint == RecoveryPoint.LastCheckpoint;

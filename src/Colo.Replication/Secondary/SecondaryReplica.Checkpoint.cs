@@ -39,12 +39,14 @@ public sealed partial class SecondaryReplica
 
         // Hold the gate before the first await, so that every later request waits.
         gate.Hold();
-        return CheckpointHeldAsync(term);
+        return CheckpointHeldAsync(term, caller: null);
     }
 
-    private EpochPhase PhaseInSync => KeepsCheckpoint ? EpochPhase.Replicating : EpochPhase.Viewless;
+    private EpochPhase PhaseInSync => NeedsBuffers ? EpochPhase.Replicating : EpochPhase.Viewless;
 
-    private async ValueTask<CheckpointReport> CheckpointHeldAsync(Term term)
+    private bool NeedsBuffers => KeepsCheckpoint || Follower is not null;
+
+    private async ValueTask<CheckpointReport> CheckpointHeldAsync(Term term, Follower? caller)
     {
         long begun = time.GetTimestamp();
         bool isHeld = true;
@@ -54,6 +56,12 @@ public sealed partial class SecondaryReplica
             await calls.WaitAsync(CancellationToken.None);
             try
             {
+                if (Follower != caller || caller is { State: not FollowerState.Following })
+                {
+                    throw new ReplicationException(
+                        ReplicationFault.WrongState, caller is null ? FollowedRefusal : "the VM no longer follows");
+                }
+
                 ReplicationTransitions.Next(State, ReplicationEvent.Checkpoint);
                 if (IsOver)
                 {
@@ -166,7 +174,7 @@ public sealed partial class SecondaryReplica
         ForgetForwardFailure();
         ranOutOfSpace = false;
         serving = Serving.Replicating;
-        if (KeepsCheckpoint)
+        if (NeedsBuffers)
         {
             rotation.Prepare();
         }
@@ -208,7 +216,7 @@ public sealed partial class SecondaryReplica
         await recording.WaitAsync(CancellationToken.None);
         try
         {
-            if (HoldsCheckpoint && ExpectsFailover && !isLost)
+            if (HoldsCheckpoint && (ExpectsFailover || Follower is { State: not FollowerState.Following }) && !isLost)
             {
                 return false;
             }
@@ -218,6 +226,7 @@ public sealed partial class SecondaryReplica
             if (HoldsCheckpoint && (isRecorded || isLost))
             {
                 HoldsCheckpoint = false;
+                follower?.End(isLost ? "its buffer failed" : "its buffer is full");
                 if (isResyncTarget)
                 {
                     ranOutOfSpace = true;

@@ -170,6 +170,8 @@ public sealed partial class SecondaryReplica
             return;
         }
 
+        follower?.End("replication was stopped without it");
+
         // Drain first, because a write in flight may still drop the checkpoint.
         await gate.DrainAsync();
         if (commits)

@@ -234,7 +234,9 @@ public sealed class ReplicationTarget : IBlockDevice
         catch (ReplicationException e)
         {
             CheckpointFailure = e.Message;
-            return e.Fault is ReplicationFault.StaleTerm or ReplicationFault.Superseded ? BlockStatus.Shutdown : BlockStatus.IoError;
+            return e.Fault is ReplicationFault.StaleTerm or ReplicationFault.Superseded ? BlockStatus.Shutdown
+                : replica.Follower is not null ? BlockStatus.NotPermitted
+                : BlockStatus.IoError;
         }
     }
 

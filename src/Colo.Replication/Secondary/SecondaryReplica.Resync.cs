@@ -30,6 +30,7 @@ public sealed partial class SecondaryReplica
     /// </summary>
     public void PrimaryConnected()
     {
+        follower?.End("a primary has connected again");
         if (isResyncTarget)
         {
             ForgetForwardFailure();
@@ -39,7 +40,17 @@ public sealed partial class SecondaryReplica
     public LineageReport? ReportLineage() => lineage is null ? null : lineage.Report() with { CheckpointSequence = CheckpointSequence };
 
     /// <summary>Stores what the primary knows about its guests. It is durable on return.</summary>
-    public ValueTask AddGuestsAsync(GuestHistory guests) => lineage?.AddGuestsAsync(guests) ?? ValueTask.CompletedTask;
+    public ValueTask AddGuestsAsync(GuestHistory guests)
+    {
+        highestGuestToken = Math.Max(highestGuestToken, guests.Token);
+        if (Follower is { } older && older.Token <= guests.Token)
+        {
+            // A takeover would discard the writes of that guest, and could not fence it.
+            older.End($"a guest with fencing token {guests.Token} uses the volume");
+        }
+
+        return lineage?.AddGuestsAsync(guests) ?? ValueTask.CompletedTask;
+    }
 
     /// <summary>Stores the announcement that a primary sends before its first write. It is durable on return.</summary>
     /// <exception cref="ReplicationException">The replica is not started, the term is stale, or the primary's state was rolled
@@ -55,6 +66,7 @@ public sealed partial class SecondaryReplica
                 throw new ReplicationException(ReplicationFault.WrongState, "the secondary is not started under the announced term");
             }
 
+            follower?.End("a primary has connected again");
             bool mayKeepOlder = IsConsistent;
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;

@@ -38,11 +38,12 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    private sealed class VmDevice(SecondaryReplica replica) : IMultiClientDevice, IClientDevice
+    /// <param name="viewer">Null for the VM of a volume whose checkpoints come from the primary.</param>
+    private sealed class VmDevice(SecondaryReplica replica, Follower? viewer) : IMultiClientDevice, IClientDevice
     {
         private volatile bool hasEnded;
 
-        public IClientDevice OpenClient() => new VmDevice(replica);
+        public IClientDevice OpenClient() => new VmDevice(replica, viewer);
 
         /// <summary>A dead VM's write that waits for space must not enter the next epoch.</summary>
         public void End() => hasEnded = true;
@@ -100,7 +101,7 @@ public sealed partial class SecondaryReplica
 
         public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-        private bool HoldsCheckpoint => replica.serving == Serving.Replicating && replica.HoldsCheckpoint;
+        private bool HoldsCheckpoint => replica.serving == Serving.Replicating && replica.HoldsCheckpoint && replica.Follower == viewer;
 
         /// <summary>Zeroes take less than a byte of tables per grain, and data only for the partial grains at both ends.</summary>
         private static long SpaceFor(IOverlayDevice active, BlockRange range, bool zeroes)
@@ -119,7 +120,7 @@ public sealed partial class SecondaryReplica
 
         private async ValueTask<BlockStatus> WriteAsync(BlockRange range, ReadOnlyMemory<byte> source, RequestFlags flags, bool zeroes)
         {
-            if (replica.IsVmDiskReadOnly)
+            if (replica.IsVmDiskReadOnly && viewer is null)
             {
                 return BlockStatus.NotPermitted;
             }

@@ -51,7 +51,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         view = new ActiveDisk(disk, errors);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors);
         KeepsCheckpoint = options.KeepsCheckpoint;
-        SecondaryVmDisk = new VmDevice(this);
+        SecondaryVmDisk = new VmDevice(this, viewer: null);
         PromotedDisk = new PromotedDevice(this);
     }
 
@@ -112,6 +112,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
                 return;
             }
 
+            follower?.End("the secondary was started again");
             LatchedError? before = errors.First;
             // A disk that a primary has written to is somewhere within an epoch, which is not a checkpoint.
             EpochPhase phase = (IsConsistent, filling || IsPartlyResynced) switch
@@ -148,6 +149,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         await closing.CancelAsync();
         await CommitCompletion;
         await calls.WaitAsync(CancellationToken.None); // A checkpoint that is running removes files and makes others.
+        follower?.Abort("the secondary was closed");
         gate.Hold();
         await gate.DrainAsync();
         serving = Serving.Nothing;

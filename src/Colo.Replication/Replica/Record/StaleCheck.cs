@@ -17,19 +17,25 @@ internal sealed class StaleCheck(IReplicaEnvironment environment, ReplicaMetadat
     {
         ReplicaSpec spec = metadata.Current.Spec;
         string node = environment.NodeName;
+        return await TryReadAsync(token) is { } record
+            && record.Primary != node
+            && (record.Term != spec.Term || record.Secondary != node || record.SecondaryState != SecondaryState.InSync);
+    }
+
+    /// <summary>Null if the record cannot be read in time.</summary>
+    public async Task<VolumeRecord?> TryReadAsync(CancellationToken token)
+    {
         using CancellationTokenSource timeout = new(ReadTimeout, environment.Time);
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token, timeout.Token);
         try
         {
-            return await new GuardedRecordStore(environment.RecordsOf(spec), metadata, environment.NodeName)
-                .ReadAsync(limit.Token) is { } record
-                && record.Primary != node
-                && (record.Term != spec.Term || record.Secondary != node || record.SecondaryState != SecondaryState.InSync);
+            return await new GuardedRecordStore(environment.RecordsOf(metadata.Current.Spec), metadata, environment.NodeName)
+                .ReadAsync(limit.Token);
         }
         catch (Exception e) when (e is IOException or InvalidDataException
             || (e is OperationCanceledException && !token.IsCancellationRequested))
         {
-            return false;
+            return null;
         }
     }
 

@@ -66,7 +66,11 @@ public sealed class SecondaryRole
     /// <summary>It is started, and no resync is running.</summary>
     public bool IsComplete => replica is { State: ReplicationState.Running, IsResyncing: false };
 
-    private bool IsConnected => Volatile.Read(ref primaries) > 0;
+    internal bool IsConnected => Volatile.Read(ref primaries) > 0;
+
+    internal Term Term => term;
+
+    internal Task<VolumeRecord?> TryReadRecordAsync(CancellationToken token) => staleCheck.TryReadAsync(token);
 
     /// <summary>Uses the existing buffers. If replication was running, accepts a primary at once. The caller owns the lineage.</summary>
     /// <param name="becameStale">Called once when the copy has lost its primary and missed writes. It must be reset before it accepts a
@@ -115,8 +119,14 @@ public sealed class SecondaryRole
     public async Task<bool> NeedsResetAsync(ResyncMode requested) =>
         requested != ResyncMode.None && (replica.State is ReplicationState.Done || hasLostFlush() || await IsStaleAsync(closing.Token));
 
-    public void Apply(ReplicaSpec spec) =>
+    public void Apply(ReplicaSpec spec)
+    {
         (replica.KeepsCheckpoint, replica.IsVmDiskReadOnly) = (!spec.WithoutCheckpoints, spec.ReadOnlyVmDisk);
+        if (replica.KeepsCheckpoint)
+        {
+            replica.Follower?.Leave("the volume's spec takes checkpoints now");
+        }
+    }
 
     public async Task StartAsync(ResyncMode requested)
     {
@@ -222,6 +232,7 @@ public sealed class SecondaryRole
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
         status.ReadOnlyVmDisk = replica.IsVmDiskReadOnly;
         status.HoldsCheckpoint = replica.HoldsCheckpoint;
+        status.FollowerToken = replica.Follower?.Token ?? 0;
         status.Epoch = replica.Epoch;
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
@@ -237,6 +248,8 @@ public sealed class SecondaryRole
     /// <summary>Returns true if all requests were drained and the disk was flushed.</summary>
     public async Task<bool> CloseAsync(TimeSpan drain)
     {
+        // The requests below may hang in the disk. The VM must not wait for them.
+        replica.Follower?.Abort("the secondary was closed");
         await closing.CancelAsync();
         await watching;
         await StopServingAsync();
