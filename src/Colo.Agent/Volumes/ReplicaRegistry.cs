@@ -41,7 +41,7 @@ public sealed class ReplicaRegistry(
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         await listeners.StartAsync(guests.OverTcp, cancellationToken);
-        await guests.StartAsync(cancellationToken);
+        await guests.StartAsync(Find, cancellationToken);
         listings = options.Pools.ToDictionary(pool => pool.Key, pool => ListAsync(pool.Value), StringComparer.Ordinal);
         await WaitForDisksAsync(Task.WhenAll(listings.Values));
         string[] ready = [.. listings.Where(listing => listing.Value.IsCompletedSuccessfully).Select(listing => listing.Key)];

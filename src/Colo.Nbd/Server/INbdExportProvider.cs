@@ -33,6 +33,9 @@ public sealed class NbdExportAnswer
     public static NbdExportAnswer Unknown(string message) => new(null, NbdOptionReply.ErrorUnknown, message);
 
     public static NbdExportAnswer RefusedByPolicy(string message) => new(null, NbdOptionReply.ErrorPolicy, message);
+
+    /// <summary>ERR_SHUTDOWN. The client may retry.</summary>
+    public static NbdExportAnswer Unavailable(string message) => new(null, NbdOptionReply.ErrorShutdown, message);
 }
 
 /// <summary>A provider without access control. If it has only one export, that is the default export.</summary>

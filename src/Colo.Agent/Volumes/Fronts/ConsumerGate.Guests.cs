@@ -187,6 +187,11 @@ internal sealed partial class ConsumerGate
                 throw new IOException($"the fencing token {fencingToken} is outdated: a guest has used {history.Token}");
             }
 
+            if (target.Purpose == GuestPurpose.OpenAfterTakeover && fencingToken != history.Token)
+            {
+                throw new IOException($"the VM with fencing token {fencingToken} does not follow, and did not take over");
+            }
+
             lastTicketNumber = Math.Max(lastTicketNumber + 1, time.GetUtcNow().UtcTicks);
             GuestTicket ticket = new(primary.Spec.Term, lastTicketNumber, fencingToken);
             issued = issued.With(new(new(target.Node, ticket), OfOtherNode: null, Token: 0));

@@ -13,6 +13,7 @@ internal sealed class GuestEndpoint
 
     private readonly FrontRecord records;
     private readonly DiskShape shape = new();
+    private readonly NbdExport trigger;
     private readonly Lock guard = new();
     private readonly List<(PrimaryLink Link, long Term)> links = [];
     private (Task<RecordAnswer> Answer, long StartedAt)? reading;
@@ -31,9 +32,10 @@ internal sealed class GuestEndpoint
         {
             Description = $"{volume.Namespace}/{volume.Name}",
             DisconnectsOnShutdown = true,
-            Open = async (client, token) => await GuestFront.OpenAsync(this, client, token),
+            Open = OpenAsync,
             Disconnected = _ => disconnected?.Invoke(),
         };
+        trigger = new($"{volume.Uid}/trigger", new DiskShape { LengthBytes = TriggerDevice.ImageBytes }) { Open = OpenTriggerAsync };
     }
 
     public GuestVolume Volume { get; }
@@ -56,12 +58,17 @@ internal sealed class GuestEndpoint
     /// <summary>Call this when requests of an ended connection may still be on their way to the primary.</summary>
     public void BeginNewGroup() => Interlocked.Exchange(ref group, Node.NewId());
 
-    /// <summary>Queries the primary for the size of the disk, and whether it admits a guest.</summary>
+    /// <summary>Queries the primary for the size of the disk, and whether it admits a guest. A secondary VM needs no primary.</summary>
     public async ValueTask<NbdExportAnswer> FindAsync(GuestExportName name, bool isTcp, CancellationToken token)
     {
         try
         {
-            GuestPurpose purpose = isTcp ? GuestPurpose.OpenOverTcp : GuestPurpose.Open;
+            if (name.Kind != GuestKind.Ordinary && await FindForFollowerAsync(name, token) is { } answer)
+            {
+                return answer;
+            }
+
+            GuestPurpose purpose = isTcp ? GuestPurpose.OpenOverTcp : name.Purpose;
             await using PrimaryLink link =
                 await ConnectAsync(await FindPrimaryAsync(token), Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
@@ -69,7 +76,11 @@ internal sealed class GuestEndpoint
         }
         catch (IOException e)
         {
-            return NbdExportAnswer.RefusedByPolicy(Printable.Of(e.Message, VolumeStatus.MaxTextLength));
+            return Refusal(e.Message, mayRetry: name.Kind == GuestKind.Takeover);
+        }
+        catch (VolumeFaultException e)
+        {
+            return Refusal(e.Message, mayRetry: e.Kind == VolumeFaultKind.Unavailable);
         }
     }
 
@@ -156,6 +167,59 @@ internal sealed class GuestEndpoint
         }
     }
 
+    private static NbdExportAnswer Refusal(string reason, bool mayRetry)
+    {
+        string text = Printable.Of(reason, VolumeStatus.MaxTextLength);
+        return mayRetry ? NbdExportAnswer.Unavailable(text) : NbdExportAnswer.RefusedByPolicy(text);
+    }
+
+    /// <summary>Null if the VM may have taken over. The primary then decides.</summary>
+    private async Task<NbdExportAnswer?> FindForFollowerAsync(GuestExportName name, CancellationToken token)
+    {
+        if (name.Kind == GuestKind.Trigger)
+        {
+            return await RequireReplica().FollowRefusalAsync(name.Token, token) is { } refusal
+                ? Refusal(refusal, mayRetry: false)
+                : NbdExportAnswer.Serve(trigger);
+        }
+
+        if (name.Kind == GuestKind.Takeover)
+        {
+            await RequireReplica().TakeOverAsync(name.Token, token);
+        }
+
+        if (FollowerOf(name)?.OpenView() is not { } view)
+        {
+            return null;
+        }
+
+        (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, view.LengthBytes), FollowerFront.CapabilitiesOf(view));
+        return NbdExportAnswer.Serve(Export);
+    }
+
+    private async Task<IClientDevice> OpenAsync(INbdClientConnection client, CancellationToken token) =>
+        FollowerOf(GuestExportName.Parse(client.ExportName)) is { } follower
+            ? new FollowerFront(this, client, follower)
+            : await GuestFront.OpenAsync(this, client, isInHandshake: true, token);
+
+    private async Task<IClientDevice> OpenTriggerAsync(INbdClientConnection client, CancellationToken token)
+    {
+        try
+        {
+            return new TriggerDevice(await RequireReplica().FollowAsync(GuestExportName.Parse(client.ExportName).Token, token));
+        }
+        catch (VolumeFaultException e)
+        {
+            throw new IOException(e.Message, e);
+        }
+    }
+
+    private Follower? FollowerOf(GuestExportName name) =>
+        name.Kind == GuestKind.Secondary ? Node.ReplicaOf(Volume.Uid)?.FollowerOf(name.Token) : null;
+
+    private Replica RequireReplica() =>
+        Node.ReplicaOf(Volume.Uid) ?? throw new VolumeFaultException(VolumeFaultKind.NotFound, $"node {Node.Name} has no replica");
+
     private async Task ForgetWhenEndedAsync(PrimaryLink link)
     {
         await link.Ended;
@@ -231,6 +295,9 @@ internal sealed record GuestNode(
 {
     /// <summary>Also those without a replica here.</summary>
     public bool ServesAllVolumes { get; init; }
+
+    /// <summary>The replica of the volume with that UID on this node, or null.</summary>
+    public Func<string, Replica?> ReplicaOf { get; init; } = _ => null;
 
     /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
     public Func<long> NewId { get; init; } = () => Random.Shared.NextInt64(GuestFence.MaxGroup);

@@ -28,6 +28,7 @@ public sealed class GuestEndpoints(
     private readonly Dictionary<GuestVolume, OtherVolume> others = [];
     private readonly LookupTurns turns = new(TimeProvider.System);
     private NbdServer? sharedServer;
+    private Func<string, Replica?> replicaOf = _ => null;
     private bool isStopping;
 
     /// <summary>The unix socket of one volume. The lock of the outer class guards it.</summary>
@@ -64,8 +65,10 @@ public sealed class GuestEndpoints(
     /// <summary>The exports of the TCP listener. With TLS, a guest can open only the volumes that its certificate names.</summary>
     public INbdExportProvider OverTcp => new Provider(this, own: null, isTcp: true);
 
-    public async Task StartAsync(CancellationToken token)
+    /// <param name="replicas">Finds the replica of this node by its UID.</param>
+    public async Task StartAsync(Func<string, Replica?> replicas, CancellationToken token)
     {
+        replicaOf = replicas;
         if (options.ServesAllVolumes)
         {
             sharedServer = await listeners.ServeUnixAsync(
@@ -170,11 +173,12 @@ public sealed class GuestEndpoints(
 
     private (GuestEndpoint Default, GuestEndpoint Local) NewEndpoints(VolumeSocket socket)
     {
+        GuestNode node = links.GuestNode with { ReplicaOf = replicaOf };
         GuestEndpoint local = New(follows: false);
         return (links.CanReachPeers ? New(follows: true) : local, local);
 
         GuestEndpoint New(bool follows) =>
-            new(socket.Volume, records.OfGuests(socket.Spec), links.GuestNode, follows, () => _ = CloseIfUnusedAsync(socket));
+            new(socket.Volume, records.OfGuests(socket.Spec), node, follows, () => _ = CloseIfUnusedAsync(socket));
     }
 
     private Task CloseIfUnusedAsync(VolumeSocket socket)
@@ -214,7 +218,7 @@ public sealed class GuestEndpoints(
         GuestVolume? volume = endpoint?.Volume ?? (own is null && options.ServesAllVolumes ? GuestVolume.Parse(name) : null);
         NbdExportAnswer unknown =
             NbdExportAnswer.Unknown(own is not null ? $"no export named '{name}'" : $"no disk '{name}' is served on this node");
-        if (volume is null || (endpoint is null && !MayAdd(volume)))
+        if (volume is null || (endpoint is null && !MayAdd(volume)) || (own is null && parsed.Kind != GuestKind.Ordinary))
         {
             return unknown;
         }

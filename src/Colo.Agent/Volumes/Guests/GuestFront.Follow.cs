@@ -27,15 +27,16 @@ internal sealed partial class GuestFront
 
     private GuestNode Node => endpoint.Node;
 
-    /// <summary>Call this before the end of the handshake. Any request then proves that the guest was alive after the admission.</summary>
+    /// <param name="isInHandshake">Any request then proves that the guest was alive after the admission.</param>
     /// <exception cref="IOException">The primary is unreachable, or refuses the guest.</exception>
-    public static async Task<GuestFront> OpenAsync(GuestEndpoint endpoint, INbdClientConnection client, CancellationToken token)
+    public static async Task<GuestFront> OpenAsync(
+        GuestEndpoint endpoint, INbdClientConnection client, bool isInHandshake, CancellationToken token)
     {
         long id = endpoint.Node.NewId();
         PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
         GuestExportName name = GuestExportName.Parse(client.ExportName);
-        PrimaryLink link = await endpoint.ConnectAsync(primary, id, GuestPurpose.Open, name.AsNewConnection, token);
-        GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = true });
+        PrimaryLink link = await endpoint.ConnectAsync(primary, id, name.Purpose, name.AsNewConnection, token);
+        GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = isInHandshake });
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;
     }

@@ -26,13 +26,35 @@ internal sealed record GuestVolume(string Namespace, string Name, string Uid)
 
 /// <summary>The export name that a guest asks for. It may end with @TOKEN.</summary>
 /// <param name="Token">The guest's fencing token, or 0.</param>
-internal readonly record struct GuestExportName(string Disk, long Token)
+internal readonly record struct GuestExportName(string Disk, long Token, GuestKind Kind = GuestKind.Ordinary)
 {
     /// <summary>An invalid token stays part of the name, so that no disk is found.</summary>
     public static GuestExportName Parse(string name) =>
-        name.Split('@') is [var disk, var text] && GuestTarget.Number(text) is > 0 and { } token ? new(disk, token) : new(name, 0);
+        name.Split('@') is [var disk, var text] && GuestTarget.Number(text) is > 0 and { } token ? Of(disk, token) : new(name, 0);
+
+    public GuestPurpose Purpose => Kind == GuestKind.Ordinary ? GuestPurpose.Open : GuestPurpose.OpenAfterTakeover;
 
     public (GuestTicket Ticket, bool HasChanged) AsNewConnection => (new(0, 0, Token), false);
+
+    private static GuestExportName Of(string disk, long token) => disk.Split('/') switch
+    {
+        [var uid, "trigger"] => new(uid, token, GuestKind.Trigger),
+        [var uid, "secondary"] => new(uid, token, GuestKind.Secondary),
+        [var uid, "takeover"] => new(uid, token, GuestKind.Takeover),
+        _ => new(disk, token),
+    };
+}
+
+/// <summary>All but the first are exports for a secondary VM. They need a token.</summary>
+internal enum GuestKind
+{
+    Ordinary,
+
+    Trigger,
+
+    Secondary,
+
+    Takeover,
 }
 
 internal readonly record struct PrimaryTerm(string Node, long Term);
@@ -46,6 +68,9 @@ internal enum GuestPurpose
 
     /// <summary>The connection had a link before, so it needs to know which writes the primary has recovered.</summary>
     Resume,
+
+    /// <summary>Like Open, but the guest's token must be the highest one already.</summary>
+    OpenAfterTakeover,
 }
 
 /// <summary>The primary that one connection of a guest wants to use.</summary>

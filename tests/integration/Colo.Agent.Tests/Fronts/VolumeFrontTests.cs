@@ -360,7 +360,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         public static async Task<GuestClient> ConnectAsync(GuestEndpoint endpoint)
         {
             GuestClient client = new();
-            client.Disk = await GuestFront.OpenAsync(endpoint, client, CancellationToken.None);
+            client.Disk = await GuestFront.OpenAsync(endpoint, client, isInHandshake: true, CancellationToken.None);
             return client;
         }
 

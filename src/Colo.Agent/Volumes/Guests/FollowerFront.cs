@@ -1,0 +1,104 @@
+using Colo.Blocks;
+using Colo.Nbd.Server;
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// The disk of one connection of a secondary VM. It is the VM's view while the VM follows, and a <see cref="GuestFront"/> after the VM has
+/// taken over. If the follower ends instead, the connection stays open and answers EIO.
+/// </summary>
+internal sealed class FollowerFront : IClientDevice
+{
+    private readonly Follower follower;
+    private readonly IClientDevice view;
+    private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
+
+    /// <summary>Completes with null if the follower or the connection has ended.</summary>
+    private readonly Task<GuestFront?> promoted;
+
+    public FollowerFront(GuestEndpoint endpoint, INbdClientConnection client, Follower follower)
+    {
+        (this.follower, view) = (follower, follower.OpenView());
+        promoted = OpenWhenPromotedAsync(endpoint, client, ending.Token);
+    }
+
+    public long LengthBytes => view.LengthBytes;
+
+    public DeviceCapabilities Capabilities => CapabilitiesOf(view);
+
+    /// <summary>The view ignores a discard, but the same connection should be able to discard after the promotion.</summary>
+    public static DeviceCapabilities CapabilitiesOf(IBlockDevice view) => view.Capabilities with { CanDiscard = true };
+
+    public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+        Execute(new(NbdOperation.Read, new(offsetBytes, destination.Length)) { Destination = destination });
+
+    public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.Write, new(offsetBytes, source.Length), flags) { Source = source });
+
+    public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.WriteZeroes, range, flags));
+
+    public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
+        Execute(new(NbdOperation.Trim, range, flags));
+
+    public ValueTask<BlockStatus> FlushAsync() => Execute(new(NbdOperation.Flush));
+
+    public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
+        Execute(new(NbdOperation.BlockStatus, range) { Extents = extents, MaxExtents = maxExtents });
+
+    public void End()
+    {
+        view.End();
+        ending.Cancel();
+    }
+
+    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private ValueTask<BlockStatus> Execute(in FrontRequest request) =>
+        promoted is { IsCompletedSuccessfully: true, Result: { } guest } ? request.SendTo(guest) : ExecuteSlowAsync(request);
+
+    private async ValueTask<BlockStatus> ExecuteSlowAsync(FrontRequest request)
+    {
+        if (follower.State == FollowerState.Following)
+        {
+            BlockStatus status = await request.SendTo(view);
+            if (status is BlockStatus.Ok or BlockStatus.NotSupported)
+            {
+                return status;
+            }
+
+            // The primary VM got no such error, so the two VMs differ now. After a takeover, the promoted disk repeats the request.
+            follower.Leave($"a request to its view failed: {status}");
+        }
+
+        return await promoted is { } guest ? await request.SendTo(guest) : BlockStatus.IoError;
+    }
+
+    /// <summary>Does not wait for a request, so that the guest notices a rollback that happens while it is idle.</summary>
+    private async Task<GuestFront?> OpenWhenPromotedAsync(GuestEndpoint endpoint, INbdClientConnection client, CancellationToken token)
+    {
+        try
+        {
+            if (await follower.Outcome.WaitAsync(token) is not null && !follower.HasBegunPromotion)
+            {
+                return null;
+            }
+
+            GuestFront guest = await GuestFront.OpenAsync(endpoint, client, isInHandshake: false, token);
+            token.Register(guest.End);
+            return guest;
+        }
+        catch (IOException e)
+        {
+            // The promotion failed, but may still be completed. The VM reconnects, and is served only in that case.
+            endpoint.Node.Log.GuestDisconnected(endpoint.Volume.Uid, e.Message);
+            client.Abort();
+            return null;
+        }
+        catch (OperationCanceledException)
+        {
+            return null;
+        }
+    }
+}
