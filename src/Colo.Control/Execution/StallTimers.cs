@@ -44,7 +44,7 @@ internal sealed class StallTimers(TimeProvider time)
         bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
         return new(
             Measure(ref lost, isLost, subject: this),
-            Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary }, record),
+            Measure(ref held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary, IsFollowed: false }, record),
             Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {

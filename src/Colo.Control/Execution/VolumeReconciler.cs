@@ -232,7 +232,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             };
         }
 
-        Failed(plan, failure);
+        Failed(plan, failure, WaitsForFollower(plan, decision.Input));
         ReplicatedVolumeStatus status = decision.Status with { Message = Message(plan) };
         return new(plan, status, decision.Seen, events, settled, Worked: false, Remaining(plan) ?? FirstBackoff) { Deleted = deleted };
     }
@@ -281,9 +281,15 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
     }
 
-    private void Failed(VolumePlan plan, string message)
+    /// <summary>The secondary VM stands still from its takeover until the next attempt. The agent limits the whole wait.</summary>
+    private static bool WaitsForFollower(VolumePlan plan, VolumeInput input) =>
+        plan.Actions is [VolumeAction.Promote promote] && input.Replica(promote.Node) is { IsFollowed: true };
+
+    private void Failed(VolumePlan plan, string message, bool retriesSoon)
     {
-        TimeSpan wait = backoff is { } last && last.Actions == Text(plan) ? last.Wait * 2 : FirstBackoff;
+        TimeSpan wait = retriesSoon ? VolumePlanner.BusyRecheck
+            : backoff is { } last && last.Actions == Text(plan) ? last.Wait * 2
+            : FirstBackoff;
         backoff = (Text(plan), wait < LongestBackoff ? wait : LongestBackoff, time.GetTimestamp());
         lastFailure = message;
     }

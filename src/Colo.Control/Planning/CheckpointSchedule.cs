@@ -12,6 +12,11 @@ public static class CheckpointSchedule
 
     public static string? Due(ReplicatedVolumeSpec spec, bool isRequested, ObservedReplica primary, ObservedReplica secondary)
     {
+        if (secondary.IsFollowed)
+        {
+            return null;
+        }
+
         TimeSpan? interval = spec.EffectiveCheckpointInterval;
         if (isRequested && interval is not null)
         {

@@ -112,6 +112,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it is complete, but a failover can recover only its latest write.</summary>
     public bool LacksCheckpoint => State == ReplicaState.Running && HoldsCheckpoint == false;
 
+    /// <summary>Secondary: the fencing token of the secondary VM that follows it, or 0.</summary>
+    public long FollowerToken { get; init; }
+
+    /// <summary>Secondary: only its secondary VM takes checkpoints, and a promotion waits for that VM.</summary>
+    public bool IsFollowed => FollowerToken > 0;
+
     public long BufferedBytes { get; init; }
 
     public long BufferLimitBytes { get; init; }
@@ -182,6 +188,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         KeepsCheckpoint = status.HasWithoutCheckpoints ? !status.WithoutCheckpoints : null,
         IsVmDiskReadOnly = status.HasReadOnlyVmDisk ? status.ReadOnlyVmDisk : null,
         HoldsCheckpoint = status.HasHoldsCheckpoint ? status.HoldsCheckpoint : null,
+        FollowerToken = status.FollowerToken,
         AttachFailure = status.AttachFailure,
         SinceCheckpoint = sinceCheckpoint,
         SizeBytes = status.SizeBytes,

@@ -93,6 +93,8 @@ public static class VolumePlanner
                     : primary.MayMissWrites ? $"serves its disk, which may lack unflushed writes. First bring {record.Secondary} back"
                     : "serves its current disk"),
                 IdleRecheck),
+            VolumeState.Promoting when primary.IsFollowed => Act(
+                state, $"{primary.Node} waits for its secondary VM to take over under term {record.Term}", Promotion(input, primary)),
             VolumeState.Promoting => Act(state, $"{primary.Node} is being promoted under term {record.Term}",
                 Promotion(input, primary)),
             VolumeState.PrimaryUnprepared => PreparePrimary(input, primary),
@@ -246,7 +248,9 @@ public static class VolumePlanner
         SwitchoverStep.HoldWrites => Act(VolumeState.SwitchingOver, $"{progress.Reason} ({move.Reason})",
         [
             new VolumeAction.CheckCandidate(secondary.Node, record.Term + 1, RecoveryPoint.LatestWrite),
-            new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover"),
+            .. secondary.IsFollowed
+                ? Array.Empty<VolumeAction>()
+                : [new VolumeAction.Checkpoint(primary.Node, record.Term, "switchover")],
             new VolumeAction.HoldWrites(primary.Node, record.Term),
             // A released primary no longer reports this reason, so the next plan would reopen it.
             .. primary.CannotRepair ? Takeover.Steps(record, secondary, RecoveryPoint.LatestWrite, "switchover") : [],
