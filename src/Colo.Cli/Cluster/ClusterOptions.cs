@@ -47,7 +47,13 @@ internal static class ClusterOptions
         },
     };
 
-    public static readonly Option<bool> AllNamespaces = new("--all-namespaces", "-A") { Description = "The volumes of all namespaces" };
+    public static readonly Option<bool> AllNamespaces = new("--all-namespaces", "-A") { Description = "Look in all namespaces" };
+
+    public static readonly Option<bool> Wait = new("--wait")
+    {
+        Description = "Wait for the result. With --wait=false, only submit the request",
+        DefaultValueFactory = _ => true,
+    };
 
     public static IReadOnlyList<Option> Everywhere { get; } = [Kubeconfig, Context, Namespace, Timeout];
 

@@ -10,15 +10,9 @@ internal static class ClusterRequestCommands
     private static readonly Argument<string> Volume =
         new("volume") { Description = "The volume's name", HelpName = "volume", CompletionSources = { VolumeNames.Complete } };
 
-    private static readonly Option<bool> Wait = new("--wait")
-    {
-        Description = "Wait for the result. With --wait=false, only submit the request",
-        DefaultValueFactory = _ => true,
-    };
-
     public static Command Checkpoint()
     {
-        Command command = new("checkpoint", "Take a checkpoint now") { Volume, Wait };
+        Command command = new("checkpoint", "Take a checkpoint now") { Volume, ClusterOptions.Wait };
         command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Checkpoint(), token));
         return command.OnCluster();
     }
@@ -26,7 +20,7 @@ internal static class ClusterRequestCommands
     public static Command SwitchOver()
     {
         Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
-        Command command = new("switchover", "Swap primary and secondary without losing a write") { Volume, to, Wait };
+        Command command = new("switchover", "Swap primary and secondary without losing a write") { Volume, to, ClusterOptions.Wait };
         command.SetAction(
             (parsed, token) => RequestAsync(parsed, volume => VolumeRequest.SwitchOver(parsed.GetValue(to) ?? SecondaryOf(volume)), token));
         return command.OnCluster();
@@ -46,7 +40,7 @@ internal static class ClusterRequestCommands
         };
         Command command = new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover")
         {
-            Volume, point, force, accept, Wait,
+            Volume, point, force, accept, ClusterOptions.Wait,
         };
         command.Validators.Add(result =>
         {
@@ -64,7 +58,10 @@ internal static class ClusterRequestCommands
     public static Command Resync()
     {
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
-        Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { Volume, node, Wait };
+        Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile")
+        {
+            Volume, node, ClusterOptions.Wait,
+        };
         command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Resync(parsed.GetValue(node)!), token));
         return command.OnCluster();
     }
@@ -72,7 +69,10 @@ internal static class ClusterRequestCommands
     public static Command Verify()
     {
         Command command = new(
-            "verify", "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed") { Volume, Wait };
+            "verify", "Compare both copies while the guest runs, and repair differences. Exits with 5 if they differed")
+        {
+            Volume, ClusterOptions.Wait,
+        };
         command.SetAction((parsed, token) => RequestAsync(parsed, _ => VolumeRequest.Verify(), token, (client, volume, request) =>
             VerifyWatch.UntilEndedAsync(client, volume, request.Value, parsed.GetValue(ClusterOptions.Timeout)?.Value, token)));
         return command.OnCluster();
@@ -106,7 +106,7 @@ internal static class ClusterRequestCommands
         ClusterVolume volume = await VolumeLookup.FindAsync(client, parsed.GetValue(Volume)!, allNamespaces: false, token);
         VolumeRequest request = makeRequest(volume);
         string what = $"{request.Verb} of {volume.Namespace}/{volume.Name}";
-        bool wait = parsed.GetValue(Wait);
+        bool wait = parsed.GetValue(ClusterOptions.Wait);
         OperatorLease? lease = wait ? await OperatorLease.LookAsync(cluster, token) : null;
         ClusterVolume patched = await client.PatchAsync(volume, request.MergePatch(volume.Uid), token);
         if (lease is null)

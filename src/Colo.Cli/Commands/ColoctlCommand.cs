@@ -80,6 +80,7 @@ internal static class ColoctlCommand
             ClusterRequestCommands.Resync(),
             ClusterRequestCommands.Verify(),
             EventsCommand.Create(),
+            ClusterVmCommands.Create(),
             Local(),
             CompletionCommand.Create(),
         };

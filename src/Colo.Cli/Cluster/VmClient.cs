@@ -1,0 +1,61 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Kubernetes;
+
+namespace Colo.Cli.Cluster;
+
+internal sealed class VmClient(ClusterConnection cluster)
+{
+    private static readonly ResourceType<ProtectedVirtualMachine> Type =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, ProtectedVirtualMachine.Plural, VolumeDocument.JsonOptions)
+        {
+            Kind = ProtectedVirtualMachine.KindName,
+        };
+
+    private readonly ResourceClient<ProtectedVirtualMachine> resources = new(cluster.Client, Type) { RequestTimeout = cluster.Timeout };
+
+    public async Task<ProtectedVirtualMachine> GetAsync(string name, CancellationToken token) =>
+        name.Length == 0 || name.Contains('/', StringComparison.Ordinal)
+            ? throw new CommandException(ExitCode.Usage, $"'{name}' is not a valid name of a VM")
+        : (await ExplainedAsync(() => resources.FindAsync(new(cluster.Namespace, name), token)))?.Value
+            ?? throw new CommandException(ExitCode.Usage, $"no VM '{name}' in namespace '{cluster.Namespace}'");
+
+    /// <param name="namespace">Null: all namespaces.</param>
+    public async Task<IReadOnlyList<ProtectedVirtualMachine>> ListAsync(string? @namespace, CancellationToken token)
+    {
+        ResourceList<ProtectedVirtualMachine> list =
+            await ExplainedAsync(() => resources.ListAsync(new() { Namespace = @namespace }, token));
+        foreach (UnreadableObject vm in list.Unreadable)
+        {
+            Console.Error.WriteLine($"{vm.Key} is not shown, because this version of coloctl cannot read it");
+        }
+
+        return [.. list.Items.Select(item => item.Value)];
+    }
+
+    /// <summary>Adds the UID to the patch, so that a recreated VM of the same name is not changed.</summary>
+    public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token)
+    {
+        (mergePatch["metadata"] ??= new JsonObject())["uid"] = vm.Metadata.Uid;
+        ObjectKey key = new(vm.Metadata.Namespace, vm.Metadata.Name);
+        return (await ExplainedAsync(() => resources.MergePatchAsync(key, mergePatch, subresource: null, token))).Value;
+    }
+
+    private Task<T> ExplainedAsync<T>(Func<Task<T>> call) => ClusterFault.ExplainedAsync(cluster, async () =>
+    {
+        try
+        {
+            return await call();
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+        {
+            throw new CommandException(
+                ExitCode.NotRunning,
+                $"the cluster does not have the {Type.Kind} CRD. Install the chart colo-operator with vm.enabled=true");
+        }
+        catch (ApiException e) when (e.Kind == ApiErrorKind.Conflict)
+        {
+            throw new CommandException(ExitCode.Failed, $"the VM was just recreated: {e.Message}");
+        }
+    });
+}

@@ -1,0 +1,66 @@
+using Colo.Cli.Cluster;
+using Colo.Cli.Status;
+using Colo.Contracts;
+
+namespace Colo.Cli.Tests.Cluster;
+
+public sealed class VmChangeTests
+{
+    private static readonly DateTimeOffset Now = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
+    private static readonly VmFailover ToB = new() { Node = "b", Reason = "it was requested", StartTime = Now };
+    private static readonly RequestStatus Accepted = new() { Verb = "failover", Outcome = RequestOutcome.Accepted, Time = Now };
+
+    private static readonly VmRecord Pair = new()
+    {
+        Primary = new() { Node = "a", Token = 1 },
+        Secondary = new() { Node = "b", Token = 2, Stage = InstanceStage.InSync },
+    };
+
+    [Fact]
+    public void A_failover_succeeds_only_when_the_VM_runs_on_the_other_node()
+    {
+        ResultOf(Pair).ShouldBeNull();
+        ResultOf(Pair with { LastRequest = Accepted, Failover = ToB }).ShouldBeNull();
+        ResultOf(Pair with { LastRequest = Accepted, LastFailover = ToB with { Duration = Duration.FromSeconds(1.5) } })
+            .ShouldBe(new(IsSuccess: true, "is done: the VM continued on b after 1.5 s, because it was requested"));
+    }
+
+    [Fact]
+    public void A_failover_fails_if_it_is_refused_or_given_up_or_reboots_a_VM_in_lockstep()
+    {
+        ResultOf(Pair with { LastRequest = Accepted with { Outcome = RequestOutcome.Refused, Message = "Stopped" } })
+            .ShouldBe(new(IsSuccess: false, "was refused: Stopped"));
+        ResultOf(Pair with { LastRequest = Accepted })!.IsSuccess.ShouldBeFalse();
+        ResultOf(Pair with { LastRequest = Accepted, LastFailover = ToB with { Reboots = true } })!.IsSuccess.ShouldBeFalse();
+    }
+
+    [Fact]
+    public void The_answer_to_a_request_of_the_same_second_is_not_mistaken_for_the_new_one()
+    {
+        ProtectedVirtualMachine vm = Vm(Pair with { LastRequest = Accepted, LastFailover = ToB });
+
+        VmChange change = VmChange.Request("failover", vm, Now.AddMilliseconds(300));
+
+        ((string?)change.MergePatch["metadata"]!["annotations"]!["colo.dev/vm-request"]).ShouldBe("failover 2026-01-02T03:04:06Z");
+        change.ResultIn(vm.Status!).ShouldBeNull();
+    }
+
+    [Fact]
+    public void The_status_names_both_nodes_and_passes_no_escape_sequence_to_the_terminal()
+    {
+        string text = VmStatusView.Of([Vm(Pair with { PrimaryFailure = new() { Message = "\e[2J" } })]);
+
+        text.ShouldMatch(@"Primary: +a, term 0\n +Secondary: +b, in lockstep\n");
+        text.ShouldNotContain('\e');
+    }
+
+    private static VmChangeResult? ResultOf(VmRecord record) =>
+        VmChange.Request("failover", Vm(Pair), Now).ResultIn(new() { Record = record });
+
+    private static ProtectedVirtualMachine Vm(VmRecord record) => new()
+    {
+        Metadata = new() { Name = "erp" },
+        Spec = new() { Memory = new(128 << 20), Disks = [new() { Name = "root", Volume = "erp-root" }] },
+        Status = new() { Record = record },
+    };
+}
