@@ -93,6 +93,12 @@ public sealed partial class Replica
         long start = environment.Time.GetTimestamp();
         try
         {
+            // A copy that missed writes resets itself, perhaps after the control plane saw it started. It has no checkpoint then.
+            if (spec.RecoveryPoint != RecoveryPoint.LastCheckpoint)
+            {
+                await secondary!.StartAsync(ResyncMode.None);
+            }
+
             // The former primary may have forwarded writes since the check. They must be durable before this copy becomes the source.
             await secondary!.DisconnectPrimaryAsync();
             await RequireFlushedAsync(CancellationToken.None);

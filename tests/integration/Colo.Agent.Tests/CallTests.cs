@@ -155,6 +155,23 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
     }
 
     [Fact]
+    public async Task A_stale_secondary_that_resets_itself_between_the_check_and_the_promotion_is_promoted()
+    {
+        string uid = await Pair.CreateAsync("reset");
+        await Guest.WriteAsync(A.GuestUri(uid), 7, "0", "4k");
+        await Pair.B.Client.CheckPromotionAsync(new CheckPromotionRequest
+        {
+            Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default", AcceptDataLoss = true,
+        });
+        await A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        await Eventually.TrueAsync(async () => (await Pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "b has reset itself");
+
+        await Pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, Pair.RecordTakeover(uid)), Failover = true });
+
+        await Guest.ExpectAsync(Pair.B.GuestUri(uid), 7, "0", "4k");
+    }
+
+    [Fact]
     public async Task Start_with_an_unreachable_peer_is_unavailable_and_can_be_retried()
     {
         Pair.CreateRecord("no-peer");
