@@ -269,13 +269,13 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     {
         string uid = await nodes.CreateAsync("a", "b");
         await using RunningTool former = RunningTool.Start("/usr/bin/python3", ["-c", $"""
-            import nbd, os, time
+            import nbd, os, select
             h = nbd.NBD()
             h.connect_uri('{UriOn("b", uid)}')
             h.pwrite(bytes([0x11]) * 4096, 0)
+            primary = os.pidfd_open({nodes.A.Pid})
             os.kill({nodes.A.Pid}, 9)
-            while 'zombie' not in (open('/proc/{nodes.A.Pid}/status').read() if os.path.exists('/proc/{nodes.A.Pid}') else 'zombie'):
-                time.sleep(0.01)
+            select.select([primary], [], [])
             # More requests than the server starts. It then does not read the end of the connection.
             block = nbd.Buffer.from_bytearray(bytearray([0xaa]) * 512)
             for i in range(300):
@@ -288,7 +288,10 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
 
         await nodes.FailOverAsync(uid);
 
-        await nodes.B.LoggedAsync($"volume {uid}: a guest is disconnected: the guest failed the liveness probe");
+        // A successor would make the server look for dead guests. The front must find this one by itself. State 03 is "connected".
+        await Eventually.TrueAsync(
+            () => !File.ReadLines("/proc/net/unix").Any(line => line.Contains(" 03 ") && line.Contains(nodes.Socket("b", uid))),
+            "the agent has closed the connection");
         await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("b", uid));
         await successor.ShouldHoldAsync(0x11);
     }
