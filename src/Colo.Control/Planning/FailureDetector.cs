@@ -89,7 +89,7 @@ public static class FailureDetector
                 : EvaluateDisk(primary, heartbeatTimeout);
         }
 
-        bool stillConnected = survivor is { Answers: true, Connected: true };
+        bool stillConnected = survivor is { Answers: true, Connected: true, IsPrimarySilent: false };
         TimeSpan needed = stillConnected ? heartbeatTimeout * TimeoutFactorWhileConnected : heartbeatTimeout;
         if (primary.StoppedGracefully && needed < RestartTimeout)
         {
@@ -108,6 +108,7 @@ public static class FailureDetector
         return new(PrimaryHealth.Dead, default, survivor switch
         {
             { Answers: true, Connected: false } => $"{silence} and has lost its connection to {survivor.Node}",
+            { Answers: true, IsPrimarySilent: true } => $"{silence}, and {survivor.Node} receives nothing from it either",
             { Answers: true } => $"{silence}, although its connection to {survivor.Node} is open. It probably hangs",
             _ => silence,
         });

@@ -43,6 +43,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the link to its secondary is up. Secondary: a primary is connected.</summary>
     public bool Connected { get; init; }
 
+    /// <summary>Secondary: the connection has not timed out yet, but the primary's machine no longer answers on it.</summary>
+    public bool IsPrimarySilent { get; init; }
+
     /// <summary>Primary: the node that it replicates to, or last did. Null if unknown or none.</summary>
     public string? PeerNode { get; init; }
 
@@ -168,6 +171,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
             ? null
             : Choice.Known(status.SecondaryState, SecondaryState.None),
         Connected = status.Connected,
+        IsPrimarySilent = status.PrimarySilent,
         PeerNode = status.Peer?.Node is { Length: > 0 } peer ? peer : null,
         ReplicationAddress = (status.Role == Role.Primary ? status.Peer?.ReplicationAddress : status.Endpoints?.Replication) ?? "",
         Suspended = status.Suspended,

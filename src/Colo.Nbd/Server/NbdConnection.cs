@@ -81,6 +81,8 @@ internal sealed class NbdConnection : INbdClientConnection
 
     public bool IsAborted => aborting.IsCancellationRequested;
 
+    public TimeSpan SilentFor => transport is PollingSocketStream socket ? socket.SilentFor : TimeSpan.Zero;
+
     public void Start()
     {
         try

@@ -68,6 +68,21 @@ public sealed class NbdExport
     /// <summary>Exports of the same device may share one.</summary>
     public ExportBudget Budget { get; init; } = new();
 
+    /// <summary>
+    /// Time since the machine of any client last sent a TCP packet. Zero without connections. With
+    /// <see cref="NbdServerOptions.PeerSilence"/>, a running machine answers a probe each second, even if its client is frozen.
+    /// </summary>
+    public TimeSpan SilentFor
+    {
+        get
+        {
+            lock (connections)
+            {
+                return connections.Values.Select(connection => connection.SilentFor).DefaultIfEmpty().Min();
+            }
+        }
+    }
+
     /// <summary>Includes connections that are about to finish their handshake.</summary>
     public IReadOnlyList<NbdConnectionInfo> Connections
     {

@@ -25,6 +25,10 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     /// <summary>Offset of tcpi_unacked, 32 bits.</summary>
     private const int UnacknowledgedAt = 24;
 
+    /// <summary>Offsets of tcpi_last_data_recv and tcpi_last_ack_recv: milliseconds, 32 bits.</summary>
+    private const int SinceDataAt = 52;
+    private const int SinceAckAt = 56;
+
     /// <summary>Offset of tcpi_bytes_acked, 64 bits.</summary>
     private const int AcknowledgedAt = 120;
 
@@ -150,6 +154,30 @@ internal sealed class PollingSocketStream : Stream, INonBlockingSend, IAbortable
     }
 
     public bool DetectsDisconnectLate => socket.ProtocolType == ProtocolType.Tcp;
+
+    /// <summary>Time since the peer's machine last sent data or an acknowledgement. Zero if unknown.</summary>
+    public TimeSpan SilentFor
+    {
+        get
+        {
+            if (socket.ProtocolType != ProtocolType.Tcp)
+            {
+                return TimeSpan.Zero;
+            }
+
+            try
+            {
+                Span<byte> info = stackalloc byte[SinceAckAt + sizeof(uint)];
+                socket.GetRawSocketOption((int)SocketOptionLevel.Tcp, TcpInfo, info);
+                return TimeSpan.FromMilliseconds(
+                    Math.Min(BitConverter.ToUInt32(info[SinceDataAt..]), BitConverter.ToUInt32(info[SinceAckAt..])));
+            }
+            catch (Exception e) when (e is SocketException or ObjectDisposedException)
+            {
+                return TimeSpan.Zero;
+            }
+        }
+    }
 
     public bool? WaitUntilAcknowledged(Func<bool> isObsolete)
     {

@@ -41,6 +41,9 @@ public interface ISecondaryExports
 {
     string Name { get; }
 
+    /// <summary>A primary is connected, but its machine has stopped answering.</summary>
+    bool IsPrimarySilent { get; }
+
     /// <summary>Ends the connections. The primary may connect again.</summary>
     Task DisconnectAsync();
 

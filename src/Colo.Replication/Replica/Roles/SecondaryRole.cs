@@ -226,6 +226,7 @@ public sealed class SecondaryRole
             _ => ReplicaState.Done,
         };
         status.Connected = IsConnected;
+        status.PrimarySilent = exports is { IsPrimarySilent: true };
         status.MayMissWrites = lineage.Record.MayMissWrites;
         status.HoldsOlder = replica.HoldsOlder;
         status.DroppedOlder = replica.HasDroppedOlder;

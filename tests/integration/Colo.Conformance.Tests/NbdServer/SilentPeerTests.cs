@@ -53,6 +53,28 @@ public sealed class SilentPeerTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_vanished_machine_is_silent_before_it_is_disconnected_and_an_idle_one_is_not()
+    {
+        NbdExport vanishing = new("vanishing", new MemoryDisk(1 << 20)), idle = new("idle", new MemoryDisk(1 << 20));
+        await using NbdServer server = new(
+            new() { PeerSilence = TimeSpan.FromMinutes(5), Listeners = [new NbdListener.Tcp(new IPEndPoint(IPAddress.Any, 0))] },
+            new NbdExportTable(vanishing, idle));
+        await server.StartAsync();
+        int port = ((IPEndPoint)server.Endpoints[0]).Port;
+        string[] local = Client($"nbd://127.0.0.1:{port}/idle");
+        await using RunningTool first = RunningTool.Start(local[0], local[1..]);
+        await ReadyAsync(first);
+        await using RunningTool second = RunningTool.Start("ip", ["netns", "exec", name, .. Client($"nbd://{Host}:{port}/vanishing")]);
+        await ReadyAsync(second);
+
+        await IpAsync("-n", name, "link", "set", "there", "down");
+
+        // The idle client's last request is the older one, so only the answers to the probes can make its silence shorter.
+        await Eventually.TrueAsync(() => vanishing.SilentFor > idle.SilentFor + TimeSpan.FromSeconds(1), "only one machine is silent");
+        server.ConnectionCount.ShouldBe(2);
+    }
+
+    [Fact]
     public async Task What_a_killed_client_had_sent_does_not_arrive_after_the_work_of_the_next_one()
     {
         await using NbdServer server = new(

@@ -24,6 +24,8 @@ internal sealed class SimExports(AgentParts parts) : IReplicationExports
     {
         public string Name => exports.Name;
 
+        public bool IsPrimarySilent => exports.IsPrimarySilent;
+
         public Task DisconnectAsync() => exports.DisconnectAsync();
 
         public async Task CloseAsync()
