@@ -150,6 +150,11 @@ public sealed class DeviceDirectory
         ServedDevice device = ServedDevice.Create(name, disk, maxDirtyBytes, loop => Announce(name, loop), log);
         keeper.Hold(device.Descriptors);
         log.Attached(name, device.Loop.Path);
+        if (!device.Loop.HasShortQueue)
+        {
+            log.LongQueue(name, device.Loop.Path);
+        }
+
         return device;
     }
 

@@ -23,4 +23,8 @@ internal static partial class FuseLog
 
     [LoggerMessage(6005, LogLevel.Information, "The keeper on {Path} holds {Count} devices")]
     public static partial void Kept(this ILogger logger, string path, int count);
+
+    [LoggerMessage(
+        6006, LogLevel.Warning, "Device {Name}: the kernel rejected a short queue for {Path}. A write may wait behind all dirty pages")]
+    public static partial void LongQueue(this ILogger logger, string name, string path);
 }

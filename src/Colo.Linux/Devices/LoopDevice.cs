@@ -41,6 +41,9 @@ public readonly record struct LoopDevice(int Number)
     /// <summary>Opens no device. The kernel counts in sectors of 512 bytes, whatever the block size is.</summary>
     public long LengthBytes => long.Parse(ReadAttribute("size") ?? "0", CultureInfo.InvariantCulture) * 512;
 
+    /// <summary>False if the kernel has rejected the limits that <see cref="TryAttach"/> sets.</summary>
+    public bool HasShortQueue => IsAtMost("queue/nr_requests", QueueRequests) && IsAtMost("queue/max_sectors_kb", QueueRequestKib);
+
     private bool IsReadOnly => ReadAttribute("ro") == "1";
 
     private string WritebackSettings => string.Create(CultureInfo.InvariantCulture, $"/sys/class/bdi/7:{Number}");
@@ -203,6 +206,9 @@ public readonly record struct LoopDevice(int Number)
             Write("max_ratio", 1);
         }
     }
+
+    private bool IsAtMost(string attribute, int limit) =>
+        long.TryParse(ReadAttribute(attribute), NumberStyles.None, CultureInfo.InvariantCulture, out long value) && value <= limit;
 
     private string? ReadAttribute(string name)
     {

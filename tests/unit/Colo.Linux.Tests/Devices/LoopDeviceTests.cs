@@ -119,6 +119,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         {
             own.RestoreQueue();
             (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("32", "64"));
+            own.HasShortQueue.ShouldBeTrue();
         }
         finally
         {
@@ -128,6 +129,7 @@ public sealed class LoopDeviceTests : IAsyncLifetime
         await Eventually.TrueAsync(() => own.BackingFile is null, $"{own.Path} is free");
         own.RestoreQueue();
         (Queue("nr_requests"), Queue("max_sectors_kb")).ShouldBe(("128", Queue("max_hw_sectors_kb")));
+        own.HasShortQueue.ShouldBeFalse();
 
         string Queue(string setting) => File.ReadAllText($"/sys/block/loop{own.Number}/queue/{setting}").Trim();
     }
