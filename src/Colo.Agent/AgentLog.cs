@@ -86,7 +86,7 @@ internal static partial class AgentLog
     [LoggerMessage(1472, LogLevel.Error, "volume {Volume}: all requests of a guest fail from now on, because {Reason}. Restart the guest")]
     public static partial void GuestFailed(this ILogger log, string volume, string reason);
 
-    [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check that this secondary could take over did not run")]
+    [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check of the replica's files did not run")]
     public static partial void SelfCheckSkipped(this ILogger log, string volume, Exception error);
 
     [LoggerMessage(1500, LogLevel.Information, "lease {Namespace}/{Lease} is held and renewed")]

@@ -138,7 +138,7 @@ public sealed class LimitOptions
     [Option("TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m")]
     public TimeSpan ProbeTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    [Option("TIME", "pause between the checks that each secondary could take over", Least = "100ms", Most = "1h")]
+    [Option("TIME", "pause between the checks of each replica's files", Least = "100ms", Most = "1h")]
     public TimeSpan SelfCheckInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     [Option("TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m")]

@@ -27,6 +27,7 @@ public sealed partial class Replica
         }
 
         await files.RequireWritableAsync(token);
+        await files.RequireInPlaceAsync(metadata.Current).WaitAsync(token);
         await RequireFlushedAsync(token);
 
         // The last check before the record changes wins, because an earlier forced failover to this term may have been abandoned. The state

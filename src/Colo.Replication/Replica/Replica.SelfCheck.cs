@@ -1,6 +1,7 @@
 namespace Colo.Replication;
 
 // A secondary in sync writes only to its open disk. A promotion also needs its other files, so they are checked in advance.
+// A primary needs them to continue without its secondary, and after a restart.
 public sealed partial class Replica
 {
     /// <summary>A check needs a few syncs in a row on a disk that may be busy. After this time a file counts as hung.</summary>
@@ -10,6 +11,7 @@ public sealed partial class Replica
     private long checkingSince = NotChecking;
     private volatile string? selfCheckFailure;
     private int isFlushingBuffers;
+    private int isCheckingPrimary;
 
     /// <summary>Why the open secondary could not be promoted, or null. The control plane then reopens or rebuilds it.</summary>
     private string? SelfCheckFault =>
@@ -19,11 +21,12 @@ public sealed partial class Replica
         : selfCheckFailure;
 
     /// <summary>
-    /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. Does
-    /// nothing unless this is a complete secondary.
+    /// Rewrites every file that a promotion writes, which also repairs a damaged one. A failure becomes the fault in the status. A
+    /// primary only checks that its disk is still in the pool. An incomplete secondary checks nothing.
     /// </summary>
     public async Task SelfCheckAsync()
     {
+        await CheckPrimaryInPlaceAsync();
         await RewriteFilesAsync();
 
         // Large buffers take long to flush. So this runs without the gate and the timeout, and one flush at a time.
@@ -37,6 +40,38 @@ public sealed partial class Replica
             {
                 Volatile.Write(ref isFlushingBuffers, 0);
             }
+        }
+    }
+
+    /// <summary>Runs without the gate, so that a hung pool delays no call.</summary>
+    private async Task CheckPrimaryInPlaceAsync()
+    {
+        if (primary is not { } role || metadata.Known is not { } known || Interlocked.Exchange(ref isCheckingPrimary, 1) == 1)
+        {
+            return;
+        }
+
+        try
+        {
+            await files.RequireInPlaceAsync(known);
+            role.Misplaced = null;
+        }
+        catch (VolumeFaultException e)
+        {
+            if (role.Misplaced is null && role == primary)
+            {
+                log.PrimaryMisplaced(uid, e.Message);
+            }
+
+            role.Misplaced = e.Message;
+        }
+        catch (Exception e) when (FaultMapping.IsExpected(e))
+        {
+            // An I/O error proves nothing. The probe of the pool reports one that lasts.
+        }
+        finally
+        {
+            Volatile.Write(ref isCheckingPrimary, 0);
         }
     }
 

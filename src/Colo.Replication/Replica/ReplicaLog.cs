@@ -12,6 +12,9 @@ internal static partial class ReplicaLog
     [LoggerMessage(1302, LogLevel.Error, "volume {Volume}: the replica is faulted: {Reason}")]
     public static partial void Faulted(this ILogger log, string volume, string reason);
 
+    [LoggerMessage(1320, LogLevel.Error, "volume {Volume}: the primary serves a disk that it could not open again: {Reason}")]
+    public static partial void PrimaryMisplaced(this ILogger log, string volume, string reason);
+
     [LoggerMessage(1303, LogLevel.Information, "volume {Volume} term {Term}: closed ({Why})")]
     public static partial void Closed(this ILogger log, string volume, long term, string why);
 

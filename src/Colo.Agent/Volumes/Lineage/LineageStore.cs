@@ -25,6 +25,7 @@ public sealed class LineageStore : IReplicaLineageFiles
     private readonly AtomicFile state;
     private readonly LineageRollbackGuard guard;
     private readonly RawFileOptions? mapOptions;
+    private readonly string guardIdentity;
     private readonly Lock gate = new();
 
     /// <summary>Serializes the writes of the activity log, the replacement of the map and the close.</summary>
@@ -37,8 +38,11 @@ public sealed class LineageStore : IReplicaLineageFiles
     /// <summary>The stored activity log. Null before it is read and after the close. The map cannot be replaced then.</summary>
     private IReadOnlyList<int>? activity;
 
-    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, RawFileOptions? mapOptions) =>
+    private LineageStore(AtomicFile state, LineageMapFile map, LineageRollbackGuard guard, RawFileOptions? mapOptions)
+    {
         (this.state, this.map, this.guard, this.mapOptions) = (state, map, guard, mapOptions);
+        guardIdentity = FileIdentity.Of(GuardPath).Name;
+    }
 
     /// <summary>A failed flush counts only if a new file did not help.</summary>
     public BlockStatus FlushFailure => failedMap is { } failed && failed == map ? failed.FlushFailure : BlockStatus.Ok;
@@ -127,7 +131,11 @@ public sealed class LineageStore : IReplicaLineageFiles
 
     public async ValueTask WriteAsync(LineageRecord record)
     {
-        await FileThread.RunAsync(() => state.Write(LineageJson.Write(record)));
+        await FileThread.RunAsync(() =>
+        {
+            RequireOwnDirectory();
+            state.Write(LineageJson.Write(record));
+        });
         UpdateGuard(record.Writes);
     }
 
@@ -232,6 +240,17 @@ public sealed class LineageStore : IReplicaLineageFiles
     }
 
     private string MapPath => Path.Combine(Path.GetDirectoryName(state.Path)!, MapName);
+
+    private string GuardPath => Path.Combine(Path.GetDirectoryName(state.Path)!, GuardName);
+
+    /// <summary>The record is written by its path. After a lazy unmount, that may lead to another copy of the replica.</summary>
+    private void RequireOwnDirectory()
+    {
+        if (Paths.Exists(GuardPath) && FileIdentity.Of(GuardPath).Name != guardIdentity)
+        {
+            throw new StateFileException(StateFileError.Io, state.Path, "belongs to another copy of the replica. Is its pool mounted?");
+        }
+    }
 
     /// <summary>Passes the durable counts to the guard. Takes the lock, because the record and the log are written concurrently.</summary>
     private void UpdateGuard(long? written = null)

@@ -168,7 +168,12 @@ public sealed class PrimaryRole
 
     public int GuestConnections => guest.Connections;
 
-    public string? FailoverReason => replica.FailoverReason;
+    /// <summary>Why the disk's path no longer leads to the open disk, or null.</summary>
+    public string? Misplaced { get; set; }
+
+    /// <summary>A misplaced disk still works. It counts only while the other copy can take over.</summary>
+    public string? FailoverReason =>
+        replica.FailoverReason ?? (replica.Record is { SecondaryState: SecondaryState.InSync } ? Misplaced : null);
 
     public Task WhenInSyncAsync(CancellationToken token) => MapFaultsAsync(async () =>
     {

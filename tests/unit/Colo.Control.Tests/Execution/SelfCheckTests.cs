@@ -31,8 +31,7 @@ public sealed class SelfCheckTests
         string[] damaged = DamageStateFiles(secondary);
         await Eventually.TrueAsync(() => damaged.All(path => File.ReadAllText(path).Contains("COLOATOM")), "the files are rewritten");
 
-        // The open disk keeps working, as after a lazy unmount.
-        Directory.Move(Path.Combine(secondary.PoolDirectory, VolumeFixture.Uid), Path.Combine(secondary.Root, "unmounted"));
+        Unmount(secondary);
         VolumeOutcome noticed = await volume.UntilAsync(r => r.Status.Phase != VolumePhase.Protected, "the fault is noticed");
         noticed.Status.Message.ShouldContain("could not take over");
         await volume.UntilProtectedAsync();
@@ -53,6 +52,74 @@ public sealed class SelfCheckTests
         await Guest.WriteAsync(volume.GuestUri(), 0x5a);
         volume.Record.SecondaryState.ShouldBe(SecondaryState.Stale);
     }
+
+    [Fact]
+    public async Task A_primary_whose_directory_is_gone_is_replaced_by_its_secondary()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "100ms"]);
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+
+        Unmount(volume[volume.Record.Primary]);
+
+        await volume.UntilAsync(r => volume.Record.Term == 2 && r.Status.Phase == VolumePhase.Protected, "the other node protects it");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
+    public async Task A_degraded_primary_whose_directory_is_gone_keeps_serving()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "100ms"]);
+        await volume.UntilProtectedAsync();
+        await volume[volume.Record.Secondary].KillAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x11);
+        AgentUnderTest primary = volume[volume.Record.Primary];
+
+        Unmount(primary);
+
+        await primary.LoggedAsync("serves a disk that it could not open again");
+        (await primary.StatusAsync(VolumeFixture.Uid)).State.ShouldBe(ReplicaState.Degraded);
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
+    public async Task A_primary_whose_path_leads_to_another_copy_does_not_give_up_its_secondary()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        AgentUnderTest primary = volume[volume.Record.Primary];
+        await ReplaceWithCopyAsync(primary);
+
+        await volume[volume.Record.Secondary].KillAsync();
+
+        await Eventually.TrueAsync(
+            async () => (await primary.StatusAsync(VolumeFixture.Uid)).SuspendedReason.Contains("another copy"), "the primary holds I/O");
+        volume.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
+    public async Task A_secondary_whose_path_leads_to_another_copy_is_not_made_primary()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        await ReplaceWithCopyAsync(volume[volume.Record.Secondary]);
+
+        await volume[volume.Record.Primary].KillAsync();
+
+        await volume.UntilAsync(r => r.Status.Message.Contains("is another file than the open disk"), "the check fails");
+        volume.Record.Term.ShouldBe(1);
+    }
+
+    /// <summary>The open files keep working, as after a lazy unmount. Returns their directory.</summary>
+    private static string Unmount(AgentUnderTest agent)
+    {
+        string moved = Path.Combine(agent.Root, $"unmounted-{Guid.NewGuid():N}");
+        Directory.Move(Path.Combine(agent.PoolDirectory, VolumeFixture.Uid), moved);
+        return moved;
+    }
+
+    private static async Task ReplaceWithCopyAsync(AgentUnderTest agent) =>
+        (await Tool.RunAsync("cp", "-a", Unmount(agent), Path.Combine(agent.PoolDirectory, VolumeFixture.Uid))).EnsureSuccess();
 
     private static string[] DamageStateFiles(AgentUnderTest agent)
     {
