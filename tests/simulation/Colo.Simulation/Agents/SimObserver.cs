@@ -58,6 +58,11 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
             parts.World.Violated(new("8 a primary flushes before it gives up its secondary", $"{parts.Node} has unflushed writes"));
         }
 
+        if (next == ServeState.Suspended)
+        {
+            parts.World.Checkpoints.Suspended(parts.Machine);
+        }
+
         writesAtLoss = next == ServeState.Suspended && isInSync ? parts.Machine.Medium?.Writes : null;
     }
 

@@ -18,16 +18,22 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     private bool hasSwapped;
     private string? wrong;
 
+    /// <summary>The model when the primary lost its secondary during a checkpoint. A later flush removes values from the other.</summary>
+    private Registers? atLoss;
+
     public bool IsRunning(Machine machine) => askedAt >= 0 && asker is { IsDead: false } && asker == machine.Process;
 
     public void Asked(Machine machine)
     {
         asker = machine.Process;
         askedAt = registers.Tick();
-        (wrong, hasSwapped) = (null, false);
+        (wrong, hasSwapped, atLoss) = (null, false, null);
     }
 
-    public void Failed() => asker = null;
+    public void Failed() => (asker, atLoss) = (null, null);
+
+    /// <summary>A frozen secondary may still complete the checkpoint when it wakes up.</summary>
+    public void Suspended(Machine machine) => atLoss = IsRunning(machine) ? registers.Copy() : atLoss;
 
     /// <summary>Called when the secondary has swapped its buffers.</summary>
     public void Closed(Machine machine, SecondaryReplica replica)
@@ -39,8 +45,10 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
         world.Forced.Closed(machine.Node);
         wrong = askedAt < 0
             ? null
-            : Enumerable.Range(0, values.Length).Select(s => registers.Check(s, values[s], askedAt, observes: false))
-                .FirstOrDefault(w => w is not null);
+            : FirstWrong(registers) is { } found && (atLoss is null || FirstWrong(atLoss) is not null) ? found : null;
+
+        string? FirstWrong(Registers model) => Enumerable.Range(0, values.Length)
+            .Select(s => model.Check(s, values[s], askedAt, observes: false)).FirstOrDefault(w => w is not null);
     }
 
     /// <summary>Called when the primary reports the checkpoint as complete.</summary>
@@ -56,7 +64,7 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
             world.Violated(new("4 a checkpoint holds every write of its epoch", $"epoch {report.Epoch} of {machine.Node}: {wrong}"));
         }
 
-        askedAt = -1;
+        (askedAt, atLoss) = (-1, null);
     }
 
     /// <summary>A secondary that is started for a resync keeps its current content. Only a forced failover may serve that.</summary>
