@@ -37,6 +37,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:a third node", "case:both down, the stale one back first", "case:call repeated PrepareRequest", "case:failover during resync",
         "case:the map rots in use", "case:an announcement is sent to a replaced copy",
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
+        "case:the files of a detached pool are closed", "case:a detached pool returns while its files are open",
     ];
 
     private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "6", "--each"));
@@ -63,6 +64,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [Theory, Trait("Run", "faults")]
     [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
     [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
+    [InlineData(World.Profile.FirstFreezingSeed + 10, "case:a replaced guest wakes with requests in flight")]
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
 

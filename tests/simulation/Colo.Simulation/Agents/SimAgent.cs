@@ -54,6 +54,7 @@ internal sealed class SimAgent
 
     public static SimAgent Start(SimWorld world, Machine machine)
     {
+        machine.FilesClosed?.Invoke();
         SimProcess process = world.NewProcess($"agent-{machine.Node}");
         SimAgent agent = new(new AgentParts(process, machine, world));
         machine.Agent = agent;

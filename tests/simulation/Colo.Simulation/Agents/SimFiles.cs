@@ -1,5 +1,6 @@
 using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Linux;
 using Colo.Replication;
 using Colo.Simulation.Engine;
 using Colo.Simulation.Faults;
@@ -22,7 +23,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public string VmViewSocket => "";
 
-    public bool HasDisk => Machine.Medium is not null;
+    public bool HasDisk => (Machine.Uncovered is { } other ? other.Medium : Machine.Medium) is not null;
 
     public bool HasFailedFlush => Machine.Medium is { HasFailedFlush: true };
 
@@ -99,9 +100,10 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         return Task.CompletedTask;
     }
 
-    public Task RequireInPlaceAsync(StoredReplica state) => HasDisk && state.DiskIdentity == Machine.DiskIdentity
-        ? Task.CompletedTask
-        : throw new VolumeFaultException(VolumeFaultKind.Damaged, "the path no longer leads to the open disk");
+    public Task RequireInPlaceAsync(StoredReplica state) =>
+        HasDisk && Machine.Uncovered is null && state.DiskIdentity == Machine.DiskIdentity
+            ? Task.CompletedTask
+            : throw new VolumeFaultException(VolumeFaultKind.Damaged, "the path no longer leads to the open disk");
 
     public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log) =>
         throw new VolumeFaultException(VolumeFaultKind.Damaged, contradiction);
@@ -115,7 +117,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
                 spec.SizeBytes, parts.World.DiskDice(Machine)), parts);
 
     public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
-        Task.FromResult<IReplicaLineageFiles>(new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts)));
+        Task.FromResult<IReplicaLineageFiles>(
+            new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts), parts));
 
     /// <summary>The simulation never uses these files again, so it drops them.</summary>
     public string SetAside()
@@ -149,7 +152,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         public BlockStatus FlushFailure => disk.HasFailedFlush && mutant.SeesFailedFlush ? BlockStatus.IoError : BlockStatus.Ok;
     }
 
-    private sealed class OpenedLineage(ILineageStore wrapped) : WrappedLineage(wrapped), IReplicaLineageFiles
+    private sealed class OpenedLineage(ILineageStore wrapped, AgentParts parts) : WrappedLineage(wrapped), IReplicaLineageFiles
     {
         public BlockStatus FlushFailure => BlockStatus.Ok;
 
@@ -162,7 +165,12 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
         public Task FlushRollbackGuardAsync() => Task.CompletedTask;
 
-        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+        public ValueTask DisposeAsync()
+        {
+            // A replica closes these files last.
+            (parts.Process.IsDead ? null : parts.Machine.FilesClosed)?.Invoke();
+            return ValueTask.CompletedTask;
+        }
     }
 }
 
@@ -173,9 +181,11 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, bool wai
         ? throw new VolumeFaultException(VolumeFaultKind.Damaged, "the replica's state is damaged: its checksum is wrong")
         : Task.FromResult(machine.State);
 
-    public Task BeginAsync(StoredReplica first) => WriteAsync(first);
+    public Task BeginAsync(StoredReplica first) => WriteAsync(first, isFirst: true);
 
-    public async Task WriteAsync(StoredReplica state)
+    public Task WriteAsync(StoredReplica state) => WriteAsync(state, isFirst: false);
+
+    private async Task WriteAsync(StoredReplica state, bool isFirst)
     {
         if (process.IsDead)
         {
@@ -187,6 +197,17 @@ internal sealed class SimStateFile(SimProcess process, Machine machine, bool wai
             TaskCompletionSource goesOn = new();
             machine.Disk.Hang(() => process.Do(goesOn.SetResult), process.Engine.Elapsed);
             await goesOn.Task;
+        }
+
+        if (!isFirst && (machine.Uncovered is { } found ? found.State : machine.State) is null)
+        {
+            throw new StateFileException(StateFileError.Io, "replica.state", "its directory does not exist");
+        }
+
+        if (machine.Uncovered is { } other)
+        {
+            machine.Uncovered = other with { State = state };
+            return;
         }
 
         machine.State = state;

@@ -122,6 +122,12 @@ internal enum FaultKind
     /// </summary>
     PoolReturnsOverNewCopy,
 
+    /// <summary>The pool is unmounted under a running agent. The open files keep working, and their paths lead nowhere.</summary>
+    PoolDetached,
+
+    /// <summary>The same, but the paths lead to an older copy of the replica.</summary>
+    PoolDetachedOverOlderCopy,
+
     StateRots,
     LineageRots,
     ActivityRots,

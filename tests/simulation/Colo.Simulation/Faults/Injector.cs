@@ -39,6 +39,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         isOver = true;
         world.Coverage.Counted = null;
         formerLeaders.ForEach(leader => leader.Kill());
+        detached.Keys.ToList().ForEach(Reattach);
         unmounted.Keys.ToList().ForEach(Mount);
         foreach (Machine machine in world.Machines)
         {
@@ -378,6 +379,11 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 && world.Machine(both.Primary).IsRunning && world.Machine(both.Secondary) is { IsRunning: true, State: not null } copy
                 && !unmounted.ContainsKey(copy):
                 return ReturnOverNewCopy(fault, copy);
+            case FaultKind.PoolDetached when CanDetach(machine):
+                Detach(fault, machine, new(null, null, null, false, false, machine.DiskIdentity));
+                return Nothing;
+            case FaultKind.PoolDetachedOverOlderCopy when world.Profile.KeepsLineage && CanDetach(machine):
+                return DetachOverOlderCopy(fault, machine, other);
             case FaultKind.SwitchoverAsked:
                 return Ask(i => i with { SwitchOverTo = machine.Node });
             case FaultKind.FailoverAsked when world.Arbiter.Record is { } record:

@@ -24,7 +24,8 @@ internal static class Schedule
         FaultKind.WritebackFails, FaultKind.WritebackFailsOnSecondary, FaultKind.RejoinSlow, FaultKind.FormerPrimaryRestarted,
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
-        FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach,
+        FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
+        FaultKind.PoolDetachedOverOlderCopy,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -118,6 +119,11 @@ internal static class Schedule
         Add("failed writebacks of the map", 0.15, FaultKind.MapWritebackFails, length * 0.6, (0, 0));
         Add("closed secondaries", 0.15, FaultKind.ClosedDuringAttach, length * 0.6, (4, 8));
         Add("rebuilds during an attach", 0.1, FaultKind.RebuiltDuringAttach, length * 0.4, (8, 12));
+
+        // None of these seeds is known to find a planted bug.
+        double detaches = seed % 1000 is (>= 130 and < 200) or (>= 300 and < 400) ? 0.7 : 0;
+        Add("detached pools", detaches, FaultKind.PoolDetached, length * 0.8, (1, 25), onAnyNode: true);
+        Add("pools detached over copies", detaches, FaultKind.PoolDetachedOverOlderCopy, length * 0.6, (1, 25), onAnyNode: true);
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -26,6 +26,8 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
 
     public bool HasFailed { get; private set; }
 
+    public int Pending { get; private set; }
+
     public long Writes { get; private set; }
 
     public override string ToString() => $"user {order.Number} in {process.Name}";
@@ -46,12 +48,14 @@ internal sealed class FrontUser(SimWorld world, SimProcess process, IBlockDevice
             await process.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(1), world.Profile.GuestPause));
             int block = (dice.Below(BlocksPerWorker) * Workers) + worker;
             long term = world.Promotions.Term;
+            Pending++;
             BlockStatus status = await (dice.Below(100) switch
             {
                 < 55 => WriteAsync(block),
                 < 90 => ReadAsync(block),
                 _ => disk.FlushAsync().AsTask(),
             });
+            Pending--;
             if (status != BlockStatus.Ok && !HasFailed)
             {
                 HasFailed = true;

@@ -11,7 +11,8 @@ namespace Colo.Simulation.Guests;
 
 /// <summary>
 /// A pod, or a guest over NBD, that moves from node to node. The former one stops in order, dies with its packets still on their way, or
-/// goes on writing on a node that the operator has lost. The real operator grants and revokes the pods' fronts.
+/// goes on writing on a node that the operator has lost. A former guest may also be frozen, and wake up beside its successor. The real
+/// operator grants and revokes the pods' fronts.
 /// </summary>
 internal sealed class FrontUsers(SimWorld world)
 {
@@ -23,13 +24,18 @@ internal sealed class FrontUsers(SimWorld world)
     /// <summary>The packets of a dead process arrive this much later.</summary>
     private static readonly TimeSpan PacketDelay = TimeSpan.FromSeconds(3);
 
+    /// <summary>Long enough for a failover, if the frozen node was the primary's.</summary>
+    private static readonly TimeSpan LongestFreeze = TimeSpan.FromSeconds(10);
+
     private readonly Dice dice = world.NewDice("users");
+    private readonly Dice freezes = world.NewDice("frozen guests");
     private readonly Power power = new(world);
     private readonly Dictionary<int, (FrontUser User, bool IsAcknowledged)> writes = [];
     private readonly List<Place> places = [];
     private Place? wanted;
     private FrontUser? newest;
     private int users;
+    private long fencingTokens;
     private bool isCalm;
 
     /// <summary>A pod or a guest on one machine.</summary>
@@ -116,7 +122,11 @@ internal sealed class FrontUsers(SimWorld world)
 
     private async Task MoveAsync(SimProcess watcher, Place? former, Machine to)
     {
-        if (former is not null && dice.Chance(0.5))
+        if (world.Profile.FreezesGuests && former is { User.HasEnded: false } && freezes.Chance(0.7))
+        {
+            world.Own(watcher, FreezeAsync(watcher, former, former.User));
+        }
+        else if (former is not null && dice.Chance(0.5))
         {
             string node = former.Machine.Node;
             if (world.Profile.Users == UserKind.Pods)
@@ -145,6 +155,43 @@ internal sealed class FrontUsers(SimWorld world)
 
         places.Add(wanted = new(to));
         world.Own(watcher, world.Profile.Users == UserKind.Pods ? RunPodAsync(watcher, wanted) : RunGuestAsync(watcher, wanted));
+    }
+
+    /// <summary>Freezes a connected guest, and perhaps its agent too. It runs again for a while before it is stopped.</summary>
+    private async Task FreezeAsync(SimProcess watcher, Place place, FrontUser user)
+    {
+        bool isWholeNode = freezes.Chance(0.5) && place.Machine is { IsRunning: true, Process.IsPaused: false };
+        (SimProcess guest, SimProcess? agent) = (place.Process!, isWholeNode ? place.Machine.Process : null);
+        world.Trace.Log($"{user} is frozen{(isWholeNode ? " with its agent" : "")}");
+        if (agent is not null)
+        {
+            // The guest's last requests wait in the agent's socket.
+            agent.Pause();
+            world.Engine.After(world.Profile.GuestPause, guest.Pause);
+        }
+        else
+        {
+            guest.Pause();
+        }
+
+        await watcher.Time.DelayAsync(world.Profile.GuestPause + freezes.Between(Step, LongestFreeze));
+        bool isReplaced = !user.HasEnded && newest is not null && newest.Order.CompareTo(user.Order) > 0;
+        world.Trace.Log($"{user} wakes up");
+        world.Coverage.Count($"case:a frozen guest wakes {(isReplaced ? "after" : "before")} its successor's first write");
+        if (isReplaced && user.Pending > 0)
+        {
+            world.Coverage.Count("case:a replaced guest wakes with requests in flight");
+        }
+
+        agent?.Continue();
+        guest.Continue();
+        await watcher.Time.DelayAsync(PacketDelay);
+        if (isReplaced && user.HasFailed)
+        {
+            world.Coverage.Count("case:a replaced guest gets an error");
+        }
+
+        Stop(place);
     }
 
     private async Task KillAgentAsync(SimProcess watcher, Machine machine)
@@ -213,12 +260,25 @@ internal sealed class FrontUsers(SimWorld world)
     private async Task RunGuestAsync(SimProcess watcher, Place place)
     {
         string node = place.Machine.Node;
+        long token = world.Profile.HasTokens ? ++fencingTokens : 0;
         while (!place.IsStopped)
         {
+            if (place != wanted && world.Profile.FreezesGuests)
+            {
+                // Only a token stops a replaced guest that connects again, and a failover that discards writes may forget tokens.
+                if (token == 0 || world.Arbiter.Record is not { RollbackTerm: 0 })
+                {
+                    await watcher.Time.DelayAsync(Step);
+                    continue;
+                }
+
+                world.Coverage.Count("case:a replaced guest connects again with its token");
+            }
+
             SimProcess guest = place.Process = world.NewProcess($"vm-{node}");
             Task<NbdClientDevice> connecting = NbdClient.ConnectAsync(new NbdClientOptions
             {
-                Endpoint = NbdEndpoint.Unix(node, SimWorld.Uid),
+                Endpoint = NbdEndpoint.Unix(node, token == 0 ? SimWorld.Uid : $"{SimWorld.Uid}@{token}"),
                 Dial = _ => world.Network.Dial(guest, node, node, SimFronts.EndpointPort),
                 ReceiveBufferBytes = 64 << 10,
                 TimeProvider = guest.Time,
@@ -229,7 +289,7 @@ internal sealed class FrontUsers(SimWorld world)
             {
                 if (place.User is null && connecting.IsCompletedSuccessfully)
                 {
-                    (place.User = new(world, guest, await connecting, (0, ++users))).Start();
+                    (place.User = new(world, guest, await connecting, (token, ++users))).Start();
                 }
 
                 await watcher.Time.DelayAsync(Step);

@@ -30,6 +30,12 @@ internal sealed class Machine(string node)
     /// <summary>The state file's checksum is wrong.</summary>
     public bool IsStateRotten { get; set; }
 
+    /// <summary>What the paths lead to while the agent still has the files of a detached pool open. Otherwise null.</summary>
+    public Pool? Uncovered { get; set; }
+
+    /// <summary>Called when the agent has closed the replica's files, and before a new agent starts.</summary>
+    public Action? FilesClosed { get; set; }
+
     public long Boot { get; private set; } = 1;
 
     /// <summary>How often the page cache was lost while the machine kept running.</summary>

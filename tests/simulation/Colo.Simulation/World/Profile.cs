@@ -23,7 +23,15 @@ internal sealed record Profile
     /// <summary>The last hundred have guests that follow the primary.</summary>
     public const int FirstFollowingSeed = 900;
 
+    /// <summary>From this seed on, a replaced guest may be frozen instead of dead. Earlier seeds are known to find planted bugs.</summary>
+    public const int FirstFreezingSeed = 910;
+
     public required UserKind Users { get; init; }
+
+    public required bool FreezesGuests { get; init; }
+
+    /// <summary>Each guest has a fencing token.</summary>
+    public required bool HasTokens { get; init; }
 
     public required bool IsLatestWrite { get; init; }
 
@@ -89,6 +97,8 @@ internal sealed record Profile
                 >= FirstPodSeed => UserKind.Pods,
                 _ => UserKind.LocalGuests,
             },
+            FreezesGuests = seed % 1000 >= FirstFreezingSeed,
+            HasTokens = seed % 1000 >= FirstFreezingSeed && seed % 2 == 1,
             IsLatestWrite = dice.Chance(0.65),
             DiskBytes = dice.Pick<long>([512 << 10, 512 << 10, 1 << 20, 1 << 20, 2 << 20, 2 << 20, 4608 << 10]),
             CarriesCheckpoints = dice.Chance(0.75),

@@ -19,6 +19,12 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
     public ValueTask WriteAsync(LineageRecord record)
     {
         ThrowIfFailing();
+        if (parts.Machine.Uncovered is not null)
+        {
+            // The other lineage files stay open. This one is written by its path.
+            throw new StateFileException(StateFileError.Io, "lineage.state", "the pool is not mounted");
+        }
+
         parts.World.Clearing.Writes(parts.Machine, files, record);
         files.Record = record;
         return ValueTask.CompletedTask;
