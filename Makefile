@@ -64,10 +64,12 @@ e2e: ## Run scenarios on a three-node cluster on this machine (root)
 bench: deps build ## Compare the speed with QEMU, qemu-nbd and nbdkit
 	@tests/perf/Colo.Benchmarks/bin/$(CONFIGURATION)/net10.0/Colo.Benchmarks $(BENCH)
 
-crds: build ## Generate the CRD, its copy in the chart and docs/api.md from src/Colo.Contracts
+crds: build ## Generate the CRDs, their copies in the chart and docs/api*.md from src/Colo.Contracts
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd >crds/colo.dev_replicatedvolumes.yaml
 	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --markdown >docs/api.md
-	@cp crds/colo.dev_replicatedvolumes.yaml charts/colo-operator/files/crds/
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm >crds/colo.dev_protectedvirtualmachines.yaml
+	@src/Colo.Operator/bin/$(CONFIGURATION)/net10.0/colo-operator crd --vm --markdown >docs/api-vm.md
+	@cp crds/colo.dev_*.yaml charts/colo-operator/files/crds/
 
 format: ## Format the code
 	@dotnet format ColoOperator.sln

@@ -646,7 +646,7 @@ spec:
                 - verb
                 properties:
                   verb:
-                    description: "The kind of request: switchover, checkpoint, failover, resync or verify."
+                    description: "The kind of request: switchover, checkpoint, failover, resync or verify. For a VM: failover or test-failover."
                     type: string
                   outcome:
                     description: "Outcome of the request. Accepted: The request is in progress. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."

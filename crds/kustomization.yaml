@@ -1,3 +1,4 @@
 resources:
   - colo.dev_imagesources.yaml
+  - colo.dev_protectedvirtualmachines.yaml
   - colo.dev_replicatedvolumes.yaml

@@ -257,7 +257,7 @@ public sealed record VerifyStatus
 
 public sealed record RequestStatus
 {
-    /// <summary>The kind of request: switchover, checkpoint, failover, resync or verify.</summary>
+    /// <summary>The kind of request: switchover, checkpoint, failover, resync or verify. For a VM: failover or test-failover.</summary>
     public required string Verb { get; init; }
 
     /// <summary>Outcome of the request.</summary>

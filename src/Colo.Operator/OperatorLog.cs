@@ -1,6 +1,8 @@
+using Colo.Kubernetes;
+
 namespace Colo.Operator;
 
-/// <summary>Stable event IDs: 2000 process and configuration, 2100 agents, 2200 volumes, 2300 requests.</summary>
+/// <summary>Stable event IDs: 2000 process and configuration, 2100 agents, 2200 volumes, 2300 requests, 2400 VMs.</summary>
 internal static partial class OperatorLog
 {
     [LoggerMessage(2000, LogLevel.Information, "operator {Identity} leads. It manages the volumes of {Namespaces}")]
@@ -56,4 +58,7 @@ internal static partial class OperatorLog
 
     [LoggerMessage(2301, LogLevel.Warning, "virtual machine {Instance} was not thawed and will thaw itself after {Seconds} s: {Reason}")]
     public static partial void NotThawed(this ILogger log, string instance, double seconds, string reason);
+
+    [LoggerMessage(EventId = 2400, Message = "VM {Vm}: {Reason}: {Message}")]
+    public static partial void VmEvent(this ILogger log, LogLevel level, ObjectKey vm, string reason, string message);
 }

@@ -51,6 +51,15 @@ public static class VmRules
         WhileRunning("networks", (old, now) => old.Networks.SequenceEqual(now.Networks)),
     ];
 
+    /// <summary>The limits and rules that a spec breaks. A stored VM may be older than a rule.</summary>
+    public static IEnumerable<string> FaultsOf(VmSpec spec) =>
+        FaultsOf(spec, SpecField.OfVm).Concat(All.Where(rule => !rule.Holds(spec)).Select(rule => $"spec.{rule.Path} {rule.Message}"));
+
+    private static IEnumerable<string> FaultsOf(object section, IReadOnlyList<SpecField> fields) => fields.SelectMany(field =>
+        field.Property.GetValue(section) is not { } value ? []
+        : field.Limits.Where(limit => !limit.Holds(value)).Select(limit => $"spec.{field.Path} {limit.Message}")
+            .Concat((value as IEnumerable<object> ?? [value]).SelectMany(inner => FaultsOf(inner, field.Fields))));
+
     private static bool IsLockstep(VmSpec spec) => spec.Protection.Mode == ProtectionMode.Lockstep;
 
     private static VmChangeRule WhileRunning(string field, Func<VmSpec, VmSpec, bool> isSame) => new(

@@ -15,6 +15,9 @@ public interface IVmHost
     /// <summary>The name of another VM that uses this volume or has the older claim to it, or null.</summary>
     string? OtherUserOf(string volume);
 
+    /// <summary>Why this host does not boot a VM with this spec, or null. A VM that already runs is not stopped.</summary>
+    VmReason? ObstacleTo(VmSpec spec) => null;
+
     /// <summary>False if the node is cordoned or excluded.</summary>
     bool AcceptsVms(string node);
 
@@ -36,7 +39,11 @@ public interface IVmHost
 }
 
 /// <param name="Message">Why the instance has not started or has ended, or empty.</param>
-public sealed record HostedInstance(long Token, HostedState State, string Message = "");
+public sealed record HostedInstance(long Token, HostedState State, string Message = "")
+{
+    /// <summary>The keeper gets a new image. It may be silent for any time, because its node pulls the image first.</summary>
+    public bool IsKeeperUpgrading { get; init; }
+}
 
 public enum HostedState
 {

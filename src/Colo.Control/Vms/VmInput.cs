@@ -16,6 +16,9 @@ public sealed record VmInput(string Uid, VmSpec Spec, VmRecord Record, IReadOnly
 
     public string Image { get; init; } = "";
 
+    /// <summary>Why the host does not boot this spec, or null.</summary>
+    public VmReason? Obstacle { get; init; }
+
     public Func<string, bool> AcceptsVms { get; init; } = _ => true;
 
     public bool WantsToRun => Spec.Running && !IsDeleted;

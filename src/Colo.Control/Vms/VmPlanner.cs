@@ -288,7 +288,7 @@ public static class VmPlanner
             return null;
         }
 
-        if (input.Disks.Select(disk => disk.Obstacle).OfType<VmReason>().FirstOrDefault() is { } obstacle)
+        if (input.Disks.Select(disk => disk.Obstacle).Prepend(input.Obstacle).OfType<VmReason>().FirstOrDefault() is { } obstacle)
         {
             return record.Failover is { } failover && obstacle.Name == "VolumeNotReady"
                 ? FailingOver(failover)
@@ -409,7 +409,7 @@ public static class VmPlanner
         : instance.Stage == InstanceStage.Launching
             ? now - instance.CreationTime > LaunchTimeout ? $"it did not start{Detail(seen.Hosted?.Message)}" : null
         : seen.Hosted is null ? "it was deleted"
-        : seen.SilentFor - seen.AgentSilentFor > KeeperTimeout ? "its keeper does not answer"
+        : seen.SilentFor - seen.AgentSilentFor > KeeperTimeout && !seen.Hosted.IsKeeperUpgrading ? "its keeper does not answer"
         : null;
 
     /// <summary>The token follows the clock, so that it also exceeds those of an earlier VM with the same volumes.</summary>

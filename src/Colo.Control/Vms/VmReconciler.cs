@@ -83,6 +83,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
             Image = host.Image,
+            Obstacle = record.Primary is null ? host.ObstacleTo(vm.Spec) : null,
             AcceptsVms = host.AcceptsVms,
         };
 

@@ -122,7 +122,8 @@ public sealed class ResourceClient<T>(IKubernetes client, ResourceType<T> type, 
     /// <summary>Deletes without a grace period. A pod is then removed without the consent of its kubelet.</summary>
     public Task<bool> DeleteAtOnceAsync(ObjectKey key, string uid, CancellationToken token) => DeleteAsync(key, uid, 0, token);
 
-    private async Task<bool> DeleteAsync(ObjectKey key, string? uid, int? graceSeconds, CancellationToken token)
+    /// <param name="graceSeconds">Null: the object's own grace period.</param>
+    public async Task<bool> DeleteAsync(ObjectKey key, string? uid, int? graceSeconds, CancellationToken token)
     {
         JsonObject options = new() { ["apiVersion"] = "v1", ["kind"] = "DeleteOptions", ["gracePeriodSeconds"] = graceSeconds };
         options["preconditions"] = new JsonObject { ["uid"] = uid };

@@ -74,6 +74,8 @@ public sealed class ClusterWatch : IDisposable
 
     public IReadOnlyList<Resource<V1Node>> Nodes => nodes.List();
 
+    public Resource<V1Node>? Node(string name) => nodes.Get(new("", name));
+
     /// <summary>Time for which agents have renewed their Leases without a gap. The API server has accepted writes for that long.</summary>
     public TimeSpan RenewalsArriveFor => renewals.Duration;
 

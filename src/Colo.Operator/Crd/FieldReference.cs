@@ -5,17 +5,17 @@ namespace Colo.Operator.Crd;
 
 public static class FieldReference
 {
-    public static string ToMarkdown()
+    public static string ToMarkdown(CustomResource resource)
     {
-        JsonObject schema = SchemaBuilder.Build();
+        JsonObject schema = resource.Schema();
         IEnumerable<string> spec = Fields(schema["properties"]!["spec"]!, "")
-            .Select(f => $"| `{f.Path}` | {TypeOf(f.Schema)} | {DefaultOf(f.Path, f.Schema)} | {DescriptionOf(f.Schema)} |");
+            .Select(f => $"| `{f.Path}` | {TypeOf(f.Schema)} | {DefaultOf(f.Schema)} | {DescriptionOf(f.Schema)} |");
         IEnumerable<string> status = Fields(schema["properties"]!["status"]!, "")
             .Select(f => $"| `{f.Path}` | {TypeOf(f.Schema)} | {DescriptionOf(f.Schema)} |");
         return $"""
-            <!-- {ReplicatedVolumeCrd.Header} -->
+            <!-- {CustomResource.Header} -->
 
-            # {ReplicatedVolume.KindName} ({ReplicatedVolume.GroupVersion})
+            # {resource.Kind} ({ReplicatedVolume.GroupVersion})
 
             {schema["description"]} See [config/samples](../config/samples) for examples.
 
@@ -49,8 +49,8 @@ public static class FieldReference
         : (string?)schema["format"] == "date-time" ? "time"
         : (string)schema["type"]!;
 
-    private static string DefaultOf(string path, JsonNode schema) =>
-        SpecField.All.Single(f => f.Path == path).IsRequired ? "required"
+    private static string DefaultOf(JsonNode schema) =>
+        schema.Parent!.Parent!["required"]?.AsArray().Any(name => (string?)name == schema.GetPropertyName()) == true ? "required"
         : schema["default"] is JsonValue value && value.ToString().Length > 0 ? $"`{value}`"
         : "";
 

@@ -6,7 +6,7 @@ using Colo.Contracts;
 
 namespace Colo.Operator.Crd;
 
-/// <summary>Builds the OpenAPI schema of <see cref="ReplicatedVolume"/> from its properties, their attributes and their comments.</summary>
+/// <summary>Builds the OpenAPI schema of a custom resource from its properties, their attributes and their comments.</summary>
 /// <remarks>
 /// No field is <c>nullable</c>. The API server then drops a null before it validates, so CEL rules only need <c>has</c>.
 /// The status has no defaults and no limits, because a rejected status is worse than a strange one.
@@ -15,32 +15,40 @@ internal static class SchemaBuilder
 {
     private const string Validations = "x-kubernetes-validations";
 
-    public static JsonObject Build()
+    public static JsonObject OfVolume()
     {
-        JsonObject root = new JsonObject()
-            .With(("description", XmlDocumentation.Of(typeof(ReplicatedVolume))))
-            .WithType(typeof(ReplicatedVolume))
-            .With((Validations, VolumeRules.Changes.Select(r => Rule(r.Cel, r.Message, "spec." + r.Path))));
-
-        // A CRD may restrict only the name in the metadata.
-        JsonObject name = new() { ["type"] = "string", ["maxLength"] = 63, ["pattern"] = VolumeRules.NamePattern };
-        root["properties"]!["metadata"] = new JsonObject { ["type"] = "object", ["properties"] = new JsonObject { ["name"] = name } };
-        root["required"] = new JsonArray("spec");
-
-        foreach (SpecField field in SpecField.All)
-        {
-            AddLimitsAndDefault(root.At("spec." + field.Path), field);
-        }
-
+        JsonObject root = Build(
+            typeof(ReplicatedVolume), SpecField.All,
+            [.. VolumeRules.All.Select(r => (r.Path, r.Message)), .. VolumeRules.Changes.Select(r => (r.Path, r.Message))]);
+        root.With((Validations, VolumeRules.Changes.Select(r => Rule(r.Cel, r.Message, "spec." + r.Path))));
         root.At("spec").With((Validations, VolumeRules.All.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
 
         // A CEL rule reads the size, so it needs a bound. Every quantity fits.
         root.At("status.size").With(("maxLength", 32));
         root.At("status.replicas").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("node")));
-        root.At("status.conditions").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("type")));
         root.At("status.consumers").With(("x-kubernetes-list-type", "atomic"));
         root.At("status.errors").With(("x-kubernetes-list-type", "atomic"));
-        root.At("status.conditions.status").With(("enum", new JsonArray("True", "False", "Unknown")));
+        return root;
+    }
+
+    public static JsonObject OfVm()
+    {
+        const string noPassthrough = "is not supported, because a device that is passed through cannot move to another node with the VM";
+        SpecField[] fields = [.. SpecField.OfVm.SelectMany(top => top.WithDescendants())];
+        (string Path, string? Cel, string Message)[] rules =
+        [
+            .. fields.SelectMany(field => field.Limits.Select(limit => (field.Path, limit.Cel, limit.Message))),
+            .. VmRules.All.Select(r => (r.Path, r.Cel, r.Message)),
+            .. VmRules.Changes.Select(r => (r.Path, r.Cel, r.Message)),
+            ("hostDevices", "!has(self.hostDevices)", noPassthrough),
+        ];
+        JsonObject root = Build(typeof(ProtectedVirtualMachine), fields, [.. rules.Select(r => (r.Path, r.Message))]);
+        root.At("spec").With((Validations, rules.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
+
+        // The field exists only so that its rule can give the reason. The API server would drop an unknown field.
+        JsonObject device = new() { ["type"] = "object", ["x-kubernetes-preserve-unknown-fields"] = true };
+        root.At("spec")["properties"]!["hostDevices"] =
+            new JsonObject().With(("description", $"This field {noPassthrough}."), ("type", "array"), ("items", device), ("maxItems", 64));
         return root;
     }
 
@@ -52,6 +60,26 @@ internal static class SchemaBuilder
         }
 
         return schema;
+    }
+
+    /// <param name="rules">For the descriptions of the fields.</param>
+    private static JsonObject Build(Type type, IEnumerable<SpecField> fields, IReadOnlyList<(string Path, string Message)> rules)
+    {
+        JsonObject root = new JsonObject().With(("description", XmlDocumentation.Of(type))).WithType(type);
+
+        // A CRD may restrict only the name in the metadata.
+        JsonObject name = new() { ["type"] = "string", ["maxLength"] = 63, ["pattern"] = VolumeRules.NamePattern };
+        root["properties"]!["metadata"] = new JsonObject { ["type"] = "object", ["properties"] = new JsonObject { ["name"] = name } };
+        root["required"] = new JsonArray("spec");
+
+        foreach (SpecField field in fields)
+        {
+            AddLimitsAndDefault(root.At("spec." + field.Path), field, rules.Where(r => r.Path == field.Path).Select(r => r.Message));
+        }
+
+        root.At("status.conditions").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("type")));
+        root.At("status.conditions.status").With(("enum", new JsonArray("True", "False", "Unknown")));
+        return root;
     }
 
     private static JsonObject WithType(this JsonObject schema, Type type) => type switch
@@ -91,7 +119,7 @@ internal static class SchemaBuilder
         return schema.With(("type", "object"), ("required", required.Count > 0 ? required : null), ("properties", properties));
     }
 
-    private static void AddLimitsAndDefault(JsonObject schema, SpecField field)
+    private static void AddLimitsAndDefault(JsonObject schema, SpecField field, IEnumerable<string> rules)
     {
         if (field.Type == typeof(ByteQuantity))
         {
@@ -110,8 +138,6 @@ internal static class SchemaBuilder
         // `kubectl explain` shows no rules, so the description repeats them.
         if ((string?)schema["description"] is { } description)
         {
-            IEnumerable<string> rules = VolumeRules.All.Where(r => r.Path == field.Path).Select(r => r.Message)
-                .Concat(VolumeRules.Changes.Where(r => r.Path == field.Path).Select(r => r.Message));
             schema["description"] = description + string.Concat(rules.Select((rule, i) => $" {(i == 0 ? "This field" : "It")} {rule}."));
         }
     }

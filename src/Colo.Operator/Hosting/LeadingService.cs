@@ -5,6 +5,7 @@ using Colo.Operator.LostNodes;
 using Colo.Operator.Options;
 using Colo.Operator.Provisioning;
 using Colo.Operator.Tls;
+using Colo.Operator.Vms;
 using Colo.Operator.Volumes;
 using k8s.Models;
 
@@ -24,7 +25,8 @@ internal sealed class LeadingService(
     ILogger<LeadingService> log,
     LostNodeController? lostNodes = null,
     AgentCertificateSigner? certificates = null,
-    StorageControllers? storage = null) : BackgroundService
+    StorageControllers? storage = null,
+    VmController? vms = null) : BackgroundService
 {
     private volatile bool isReconciling;
 
@@ -74,6 +76,9 @@ internal sealed class LeadingService(
         log.Leads(options.Identity, options.WatchNamespaces.Count == 0 ? "all namespaces" : string.Join(", ", options.WatchNamespaces));
         isReconciling = true;
         Controller volumes = new(queue, worker, new ControllerOptions { Name = "replicatedvolume", Workers = options.Workers }, time, log);
-        await Together.RunAsync(token, [together => volumes.RunAsync(stop, together), .. Loop(storage, s => s.RunAsync)]);
+
+        // VMs are reconciled until the volumes have finished, because the promotion of a VM's disk waits for the VM.
+        await Together.RunAsync(
+            token, [together => volumes.RunAsync(stop, together), .. Loop(storage, s => s.RunAsync), .. Loop(vms, v => v.RunAsync)]);
     }
 }

@@ -13,6 +13,7 @@ using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
 using Colo.Operator.Status;
 using Colo.Operator.Tls;
+using Colo.Operator.Vms;
 using Colo.Operator.Volumes;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -43,6 +44,7 @@ public static class OperatorHost
         builder.Services.AddCluster(options);
         builder.Services.AddAgents(options);
         builder.Services.AddVolumes();
+        builder.Services.AddVms(options);
         builder.Services.AddLostNodes(options);
         builder.Services.AddLeadership(options);
         builder.Services.AddProvisioning(options);
@@ -107,6 +109,18 @@ public static class OperatorHost
         services.AddSingleton<DataSources>();
         services.AddSingleton<WorkerLimit>();
         services.AddSingleton<VolumeWorker>();
+    }
+
+    private static void AddVms(this IServiceCollection services, OperatorOptions options)
+    {
+        // The names of these metrics are always exported, because the alerts and dashboards use them.
+        services.AddSingleton(new VmMetrics(Prometheus.Metrics.DefaultRegistry));
+        if (options.Vm.IsEnabled)
+        {
+            services.AddSingleton<VmWatch>();
+            services.AddSingleton<VmObjects>();
+            services.AddSingleton<VmController>();
+        }
     }
 
     private static void AddProvisioning(this IServiceCollection services, OperatorOptions options)

@@ -58,6 +58,9 @@ public sealed class OperatorOptions : IProgramOptions
     [Option("true|false", "delete the pods of a lost node that use volumes of the CSI driver, so that they start elsewhere")]
     public bool FreePodsOfLostNodes { get; init; }
 
+    [OptionGroup("vm-")]
+    public VmOptions Vm { get; init; } = new();
+
     [OptionGroup("tls-")]
     public TlsOptions Tls { get; init; } = new();
 
@@ -137,7 +140,7 @@ public sealed class OperatorOptions : IProgramOptions
             }
         }
 
-        foreach (string fault in Tls.Faults())
+        foreach (string fault in Tls.Faults().Concat(Vm.Faults()))
         {
             yield return fault;
         }

@@ -1,7 +1,7 @@
-using System.Globalization;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
+using Colo.Operator.Cluster;
 using Colo.Operator.Consumers;
 using Colo.Operator.Requests;
 
@@ -10,8 +10,7 @@ namespace Colo.Operator.Volumes;
 /// <summary>In-memory state of one volume between reconciles. It is safe to lose. Not thread-safe.</summary>
 internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, ReconcileRecordStore record)
 {
-    private Resource<ReplicatedVolume>? informed;
-    private Resource<ReplicatedVolume>? newest;
+    private readonly NewestVersion<ReplicatedVolume> newest = new();
 
     public string Uid => uid;
 
@@ -55,24 +54,11 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     public string? State { get; set; }
 
     /// <summary>The informer's object, or the result of a later write by this process.</summary>
-    public Resource<ReplicatedVolume> Volume => newest ?? throw new InvalidOperationException("no reconcile has begun");
+    public Resource<ReplicatedVolume> Volume => newest.Value;
 
     public ReplicatedVolumeStatus Before => Published ?? Volume.Value.Status ?? new ReplicatedVolumeStatus();
 
-    public void Begin(Resource<ReplicatedVolume> fromInformer)
-    {
-        if (!ReferenceEquals(informed, fromInformer))
-        {
-            // The informer may lag several writes behind, and would then show an answered request again. A version below the informer's
-            // previous one means that the cluster was restored from a backup.
-            bool lags = VersionOf(informed) < VersionOf(fromInformer) && VersionOf(fromInformer) < VersionOf(newest);
-            informed = fromInformer;
-            newest = lags ? newest : fromInformer;
-        }
-    }
+    public void Begin(Resource<ReplicatedVolume> fromInformer) => newest.Begin(fromInformer);
 
-    public void Wrote(Resource<ReplicatedVolume>? latest) => newest = latest ?? newest;
-
-    private static ulong? VersionOf(Resource<ReplicatedVolume>? volume) =>
-        ulong.TryParse(volume?.ResourceVersion, CultureInfo.InvariantCulture, out ulong version) ? version : null;
+    public void Wrote(Resource<ReplicatedVolume>? latest) => newest.Wrote(latest);
 }

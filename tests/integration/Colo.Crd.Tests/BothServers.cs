@@ -25,3 +25,7 @@ public sealed class StatusOnCurrentTests(CurrentKubernetes crd) : StatusTests(cr
 public sealed class ServerSideApplyOnPinnedTests(PinnedKubernetes crd) : ServerSideApplyTests(crd);
 
 public sealed class ServerSideApplyOnCurrentTests(CurrentKubernetes crd) : ServerSideApplyTests(crd);
+
+public sealed class VmSpecOnPinnedTests(PinnedKubernetes crd) : VmSpecTests(crd);
+
+public sealed class VmSpecOnCurrentTests(CurrentKubernetes crd) : VmSpecTests(crd);

@@ -6,27 +6,34 @@ namespace Colo.Crd.Tests;
 
 public sealed class GeneratedFileTests
 {
-    [Fact]
-    public void The_committed_CRD_is_up_to_date() =>
-        File.ReadAllText(CrdFixture.File).ShouldBe(ReplicatedVolumeCrd.ToYaml(), "run `make crds`");
+    private static readonly CustomResource[] Resources = [CustomResource.Volume, CustomResource.Vm];
 
     [Fact]
-    public void The_committed_field_reference_is_up_to_date() =>
-        File.ReadAllText(Path.Combine(Built.Repository, "docs", "api.md")).ShouldBe(FieldReference.ToMarkdown(), "run `make crds`");
-
-    [Fact]
-    public void Every_field_has_a_description()
+    public void The_committed_CRDs_are_up_to_date()
     {
-        JsonObject schema = (JsonObject)ReplicatedVolumeCrd.ToJson()["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!;
-        Undescribed(schema, "").ShouldBe([".metadata"]);
+        foreach (CustomResource resource in Resources)
+        {
+            ShouldBeCommitted($"crds/colo.dev_{resource.Plural}.yaml", resource.ToYaml());
+        }
     }
 
     [Fact]
-    public void Everything_that_a_CEL_rule_reads_has_a_bound_so_that_its_cost_does_too()
+    public void The_committed_field_references_are_up_to_date()
     {
-        JsonNode spec = ReplicatedVolumeCrd.ToJson()["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!["properties"]!["spec"]!;
-        Unbounded((JsonObject)spec, "spec").ShouldBeEmpty();
+        ShouldBeCommitted("docs/api.md", FieldReference.ToMarkdown(CustomResource.Volume));
+        ShouldBeCommitted("docs/api-vm.md", FieldReference.ToMarkdown(CustomResource.Vm));
     }
+
+    [Fact]
+    public void Every_field_has_a_description() =>
+        Resources.SelectMany(resource => Undescribed(resource.Schema(), resource.ShortName)).ShouldBe(["rvol.metadata", "pvm.metadata"]);
+
+    [Fact]
+    public void Everything_that_a_CEL_rule_reads_has_a_bound_so_that_its_cost_does_too() =>
+        Resources.SelectMany(resource => Unbounded((JsonObject)resource.Schema()["properties"]!["spec"]!, "spec")).ShouldBeEmpty();
+
+    private static void ShouldBeCommitted(string path, string text) =>
+        File.ReadAllText(Path.Combine(Built.Repository, path)).ShouldBe(text, "run `make crds`");
 
     private static IEnumerable<string> Undescribed(JsonObject schema, string path)
     {
@@ -38,7 +45,7 @@ public sealed class GeneratedFileTests
             }
 
             JsonObject inner = (JsonObject)(field["items"] ?? field);
-            foreach (string below in Undescribed(inner, $"{path}.{name}").Where(p => !p.StartsWith(".metadata.", StringComparison.Ordinal)))
+            foreach (string below in Undescribed(inner, $"{path}.{name}").Where(p => !p.Contains(".metadata.", StringComparison.Ordinal)))
             {
                 yield return below;
             }

@@ -49,7 +49,7 @@ public sealed class OlderVolumeTests
 
     private static string CrdWithoutRules()
     {
-        JsonObject crd = ReplicatedVolumeCrd.ToJson();
+        JsonObject crd = CustomResource.Volume.ToJson();
         JsonObject schema = crd["spec"]!["versions"]![0]!["schema"]!["openAPIV3Schema"]!.AsObject();
         schema.Remove("x-kubernetes-validations");
         schema["properties"]!["spec"]!.AsObject().Remove("x-kubernetes-validations");

@@ -154,7 +154,7 @@ public abstract class StatusTests(CrdFixture crd)
     {
         string space = await NewVolumeAsync();
         await WriteStatusAsync(space, Full);
-        JsonNode version = Operator.Crd.ReplicatedVolumeCrd.ToJson()["spec"]!["versions"]![0]!;
+        JsonNode version = Operator.Crd.CustomResource.Volume.ToJson()["spec"]!["versions"]![0]!;
         foreach (JsonNode? column in version["additionalPrinterColumns"]!.AsArray())
         {
             (await crd.Admin.OutputAsync("get", "rvol", "disk", "-n", space, "-o", $"jsonpath={{{column!["jsonPath"]}}}")).Trim()

@@ -1,0 +1,561 @@
+# Generated from src/Colo.Contracts by `make crds`. Do not edit.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: protectedvirtualmachines.colo.dev
+spec:
+  group: colo.dev
+  names:
+    kind: ProtectedVirtualMachine
+    listKind: ProtectedVirtualMachineList
+    plural: protectedvirtualmachines
+    singular: protectedvirtualmachine
+    shortNames:
+    - pvm
+    categories:
+    - colo
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Phase
+      type: string
+      jsonPath: .status.phase
+    - name: Reason
+      type: string
+      jsonPath: .status.reason
+    - name: Mode
+      type: string
+      jsonPath: .spec.protection.mode
+    - name: Primary
+      type: string
+      jsonPath: .status.record.primary.node
+    - name: Secondary
+      type: string
+      jsonPath: .status.record.secondary.node
+      description: Node of the secondary VM in mode Lockstep.
+    - name: Age
+      type: date
+      jsonPath: .metadata.creationTimestamp
+    - name: Pause
+      type: string
+      jsonPath: .status.checkpoint.lastPause
+      description: Time for which a recent checkpoint paused the VM.
+      priority: 1
+    - name: Term
+      type: integer
+      jsonPath: .status.record.term
+      priority: 1
+    - name: Message
+      type: string
+      jsonPath: .status.message
+      priority: 1
+    schema:
+      openAPIV3Schema:
+        description: A virtual machine that survives the loss of its node. Its disks are ReplicatedVolumes, and it runs on their nodes.
+        type: object
+        required:
+        - spec
+        properties:
+          apiVersion:
+            description: API group and version of the object.
+            type: string
+          kind:
+            description: Kind of the object.
+            type: string
+          metadata:
+            type: object
+            properties:
+              name:
+                type: string
+                maxLength: 63
+                pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+          spec:
+            description: Desired state of the VM.
+            type: object
+            required:
+            - memory
+            - disks
+            properties:
+              running:
+                description: If true, the VM runs, and boots again whenever it has ended. If you set it to false, the guest gets a minute to shut down.
+                type: boolean
+                default: true
+              cpu:
+                description: The virtual processor. This field cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                type: object
+                properties:
+                  cores:
+                    description: Number of virtual processors. This field must be from 1 to 64. It must be at most 8 in mode Lockstep.
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 64
+                    default: 1
+                  model:
+                    description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4. This field must be the name of a CPU model of QEMU. It must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ.
+                    type: string
+                    maxLength: 63
+                    pattern: "^[A-Za-z0-9][-A-Za-z0-9_.]*$"
+                    default: qemu64
+                default: {}
+              memory:
+                description: Memory of the guest, such as 2Gi. In mode Lockstep, the second node needs twice as much. This field must be from 16Mi to 1Ti. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                anyOf:
+                - type: integer
+                - type: string
+                x-kubernetes-int-or-string: true
+                minimum: 0
+                maximum: 576460752303423488
+                maxLength: 32
+                pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+              disks:
+                description: The disks. The VM boots from the first one. This field must be a list of 1 to 8 entries. It must have different names and different volumes. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - name
+                  - volume
+                  properties:
+                    name:
+                      description: Name of the disk. The guest sees it as the serial number. This field must be 1 to 20 lower-case letters, digits or '-'.
+                      type: string
+                      maxLength: 20
+                      pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    volume:
+                      description: Name of a ReplicatedVolume in the same namespace. It must not take checkpoints of its own. This field must be the name of a volume in the same namespace.
+                      type: string
+                      maxLength: 63
+                      pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                minItems: 1
+                maxItems: 8
+              networks:
+                description: The network interfaces. Each is connected to a layer 2 network that both nodes have. This field must be a list of 0 to 4 entries. It must have different names. It must either all have a bridge or all have a networkAttachmentDefinition. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - name
+                  properties:
+                    name:
+                      description: Name of the interface. This field must be 1 to 20 lower-case letters, digits or '-'.
+                      type: string
+                      maxLength: 20
+                      pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    bridge:
+                      description: Name of a Linux bridge that exists on the nodes. This field must be the name of a network interface.
+                      type: string
+                      maxLength: 15
+                      pattern: "^[A-Za-z0-9][-A-Za-z0-9_.]*$"
+                    networkAttachmentDefinition:
+                      description: Name of a NetworkAttachmentDefinition of Multus in the same namespace. It must pass frames of any MAC address. This field must be the name of a NetworkAttachmentDefinition in the same namespace.
+                      type: string
+                      maxLength: 63
+                      pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    mac:
+                      description: "MAC address of the interface. The default is derived from the VM's UID and the name of the interface. This field must be a unicast address in lower case, such as 52:54:00:77:00:10."
+                      type: string
+                      maxLength: 17
+                      pattern: "^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$"
+                    model:
+                      description: "The network card that the guest sees. Virtio: The guest needs a driver for virtio-net. E1000: An emulated Intel card."
+                      type: string
+                      enum:
+                      - Virtio
+                      - E1000
+                      default: Virtio
+                maxItems: 4
+                default: []
+              protection:
+                description: Behaviour of the VM if its node is lost.
+                type: object
+                properties:
+                  mode:
+                    description: "Level of protection. You can change it while the VM runs. Restart: The VM boots again on the other node of its disks. Lockstep: A secondary VM runs on the other node and continues. Open TCP connections survive."
+                    type: string
+                    enum:
+                    - Restart
+                    - Lockstep
+                    default: Restart
+                  suspended:
+                    description: If true, a VM of mode Lockstep runs without its secondary VM. It is restarted if its node is lost. This field needs mode Lockstep.
+                    type: boolean
+                    default: false
+                  checkpointInterval:
+                    description: Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once. This field must be from 50ms to 1m.
+                    type: string
+                    maxLength: 64
+                    pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                    default: "1s"
+                  heartbeatTimeout:
+                    description: Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided by the volumes, with their own spec.failover. This field must be from 1s to 5m.
+                    type: string
+                    maxLength: 64
+                    pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                    default: "3s"
+                default: {}
+              hostDevices:
+                description: This field is not supported, because a device that is passed through cannot move to another node with the VM.
+                type: array
+                items:
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 64
+            x-kubernetes-validations:
+            - rule: "type(self.memory) == int || (type(self.memory) == string && isQuantity(self.memory)) ? (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('16Mi')) >= 0 && (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('1Ti')) <= 0 : true"
+              message: must be from 16Mi to 1Ti
+              fieldPath: .memory
+            - rule: "!self.protection.checkpointInterval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.checkpointInterval) >= duration('50ms') && duration(self.protection.checkpointInterval) <= duration('1m')"
+              message: must be from 50ms to 1m
+              fieldPath: .protection.checkpointInterval
+            - rule: "!self.protection.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.heartbeatTimeout) >= duration('1s') && duration(self.protection.heartbeatTimeout) <= duration('5m')"
+              message: must be from 1s to 5m
+              fieldPath: .protection.heartbeatTimeout
+            - rule: "self.protection.mode != 'Lockstep' || self.cpu.cores <= 8"
+              message: must be at most 8 in mode Lockstep
+              fieldPath: .cpu.cores
+            - rule: "self.protection.mode != 'Lockstep' || !(self.cpu.model in ['host', 'max'])"
+              message: must be a named model in mode Lockstep, because passthrough of the node's processor makes the two VMs differ
+              fieldPath: .cpu.model
+            - rule: "self.disks.all(a, self.disks.exists_one(b, a.name == b.name || a.volume == b.volume))"
+              message: must have different names and different volumes
+              fieldPath: .disks
+            - rule: "self.networks.all(a, self.networks.exists_one(b, a.name == b.name))"
+              message: must have different names
+              fieldPath: .networks
+            - rule: "self.networks.all(n, has(n.bridge) && !has(n.networkAttachmentDefinition)) || self.networks.all(n, !has(n.bridge) && has(n.networkAttachmentDefinition))"
+              message: must either all have a bridge or all have a networkAttachmentDefinition
+              fieldPath: .networks
+            - rule: "!self.protection.suspended || !(self.protection.mode != 'Lockstep')"
+              message: needs mode Lockstep
+              fieldPath: .protection.suspended
+            - rule: "!self.running || !oldSelf.running || self.cpu == oldSelf.cpu"
+              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+              fieldPath: .cpu
+            - rule: "!self.running || !oldSelf.running || self.memory == oldSelf.memory"
+              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+              fieldPath: .memory
+            - rule: "!self.running || !oldSelf.running || self.disks == oldSelf.disks"
+              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+              fieldPath: .disks
+            - rule: "!self.running || !oldSelf.running || self.networks == oldSelf.networks"
+              message: cannot be changed while the VM runs, because there is no hot plug. Set running to false first
+              fieldPath: .networks
+            - rule: "!has(self.hostDevices)"
+              message: is not supported, because a device that is passed through cannot move to another node with the VM
+              fieldPath: .hostDevices
+          status:
+            description: Current state of the VM. The operator writes it.
+            type: object
+            properties:
+              phase:
+                description: Summary of the VM's state. It is not updated while no operator runs.
+                type: string
+                enum:
+                - Pending
+                - Starting
+                - Protected
+                - NotProtected
+                - FailingOver
+                - Stopping
+                - Stopped
+              reason:
+                description: Machine-readable reason for the phase, such as NeedsSecondNode.
+                type: string
+              message:
+                description: "Explanation of the phase, such as \"Not protected: needs a second node\"."
+                type: string
+              record:
+                description: The record decides which VM may run. Do not edit it.
+                type: object
+                properties:
+                  revision:
+                    description: Increases with each change. A keeper ignores orders of a lower revision.
+                    type: integer
+                    format: int64
+                  term:
+                    description: Increases each time the VM boots or a secondary VM takes over.
+                    type: integer
+                    format: int64
+                  lastToken:
+                    description: The token of the newest instance.
+                    type: integer
+                    format: int64
+                  machine:
+                    description: The hardware with which the VM has booted.
+                    type: object
+                    properties:
+                      image:
+                        description: The container image with QEMU. Empty without Kubernetes.
+                        type: string
+                      cpu:
+                        description: The virtual processor.
+                        type: object
+                        properties:
+                          cores:
+                            description: Number of virtual processors.
+                            type: integer
+                            format: int32
+                          model:
+                            description: A CPU model of QEMU that both nodes support, such as Skylake-Server-v4 or EPYC-v4.
+                            type: string
+                      memory:
+                        description: Memory of the guest.
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        x-kubernetes-int-or-string: true
+                      disks:
+                        description: The disks.
+                        type: array
+                        items:
+                          type: object
+                          required:
+                          - name
+                          - volume
+                          - uid
+                          properties:
+                            name:
+                              description: Name of the disk.
+                              type: string
+                            volume:
+                              description: Name of the volume.
+                              type: string
+                            uid:
+                              description: UID of the volume.
+                              type: string
+                      networks:
+                        description: The network interfaces, each with its MAC address.
+                        type: array
+                        items:
+                          type: object
+                          required:
+                          - name
+                          properties:
+                            name:
+                              description: Name of the interface.
+                              type: string
+                            bridge:
+                              description: Name of a Linux bridge that exists on the nodes.
+                              type: string
+                            networkAttachmentDefinition:
+                              description: Name of a NetworkAttachmentDefinition of Multus in the same namespace. It must pass frames of any MAC address.
+                              type: string
+                            mac:
+                              description: MAC address of the interface. The default is derived from the VM's UID and the name of the interface.
+                              type: string
+                            model:
+                              description: "The network card that the guest sees. Virtio: The guest needs a driver for virtio-net. E1000: An emulated Intel card."
+                              type: string
+                              enum:
+                              - Virtio
+                              - E1000
+                  primary:
+                    description: The instance that is connected to the network and writes to the disks.
+                    type: object
+                    required:
+                    - node
+                    - token
+                    properties:
+                      node:
+                        description: Name of the node.
+                        type: string
+                      token:
+                        description: Identifies the instance. It is also the fencing token with which the instance opens the disks.
+                        type: integer
+                        format: int64
+                      creationTime:
+                        description: Time at which the instance was recorded.
+                        type: string
+                        format: date-time
+                      stage:
+                        description: "Progress of the instance. Launching: Its keeper has not answered yet. Started: Its keeper has answered. InSync: It is a secondary that may take over."
+                        type: string
+                        enum:
+                        - Launching
+                        - Started
+                        - InSync
+                  secondary:
+                    description: The instance that follows the primary in mode Lockstep.
+                    type: object
+                    required:
+                    - node
+                    - token
+                    properties:
+                      node:
+                        description: Name of the node.
+                        type: string
+                      token:
+                        description: Identifies the instance. It is also the fencing token with which the instance opens the disks.
+                        type: integer
+                        format: int64
+                      creationTime:
+                        description: Time at which the instance was recorded.
+                        type: string
+                        format: date-time
+                      stage:
+                        description: "Progress of the instance. Launching: Its keeper has not answered yet. Started: Its keeper has answered. InSync: It is a secondary that may take over."
+                        type: string
+                        enum:
+                        - Launching
+                        - Started
+                        - InSync
+                  failover:
+                    description: The failover that is in progress.
+                    type: object
+                    required:
+                    - node
+                    properties:
+                      node:
+                        description: The node on which the VM continues.
+                        type: string
+                      reason:
+                        description: Cause of the failover.
+                        type: string
+                      startTime:
+                        description: Time at which the failover was decided. The loss of a node was earlier, by the heartbeat timeout of the volumes.
+                        type: string
+                        format: date-time
+                      reboots:
+                        description: True if the guest boots again. False if the secondary VM takes over.
+                        type: boolean
+                      duration:
+                        description: Time from the decision until the VM ran on the new node.
+                        type: string
+                  lastFailover:
+                    description: The last completed failover.
+                    type: object
+                    required:
+                    - node
+                    properties:
+                      node:
+                        description: The node on which the VM continues.
+                        type: string
+                      reason:
+                        description: Cause of the failover.
+                        type: string
+                      startTime:
+                        description: Time at which the failover was decided. The loss of a node was earlier, by the heartbeat timeout of the volumes.
+                        type: string
+                        format: date-time
+                      reboots:
+                        description: True if the guest boots again. False if the secondary VM takes over.
+                        type: boolean
+                      duration:
+                        description: Time from the decision until the VM ran on the new node.
+                        type: string
+                  shutdownTime:
+                    description: Time at which the guest was requested to shut down.
+                    type: string
+                    format: date-time
+                  primaryFailure:
+                    description: The reason why the last primary ended.
+                    type: object
+                    properties:
+                      message:
+                        description: Description of the failure.
+                        type: string
+                      time:
+                        description: Time of the failure.
+                        type: string
+                        format: date-time
+                      count:
+                        description: Number of failures in a row. The wait before the next attempt doubles with each.
+                        type: integer
+                        format: int32
+                  secondaryFailure:
+                    description: The reason why the last secondary ended. Absent once the VM is protected again.
+                    type: object
+                    properties:
+                      message:
+                        description: Description of the failure.
+                        type: string
+                      time:
+                        description: Time of the failure.
+                        type: string
+                        format: date-time
+                      count:
+                        description: Number of failures in a row. The wait before the next attempt doubles with each.
+                        type: integer
+                        format: int32
+                  lastRequest:
+                    description: Result of the last request of a user. Its time is that of the request.
+                    type: object
+                    required:
+                    - verb
+                    properties:
+                      verb:
+                        description: "The kind of request: switchover, checkpoint, failover, resync or verify. For a VM: failover or test-failover."
+                        type: string
+                      outcome:
+                        description: "Outcome of the request. Accepted: The request is in progress. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
+                        type: string
+                        enum:
+                        - Accepted
+                        - Fulfilled
+                        - Refused
+                        - Failed
+                      message:
+                        description: Explanation of the outcome.
+                        type: string
+                      time:
+                        description: Time of the outcome.
+                        type: string
+                        format: date-time
+              checkpoint:
+                description: The checkpoints of mode Lockstep. Absent without a secondary VM.
+                type: object
+                properties:
+                  sequence:
+                    description: Number of checkpoints that the primary's keeper has seen with this secondary VM.
+                    type: integer
+                    format: int64
+                  lastPause:
+                    description: Time for which the last checkpoint paused the primary VM.
+                    type: string
+              conditions:
+                description: The conditions Ready and Protected.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - reason
+                  properties:
+                    type:
+                      description: Name of the condition.
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                    reason:
+                      description: Machine-readable reason in CamelCase.
+                      type: string
+                    message:
+                      description: Human-readable explanation.
+                      type: string
+                    lastTransitionTime:
+                      description: Time of the last change of the status. A new reason or message does not change it.
+                      type: string
+                      format: date-time
+                    observedGeneration:
+                      description: The metadata.generation on which this condition is based.
+                      type: integer
+                      format: int64
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type
+              observedGeneration:
+                description: The metadata.generation on which this status is based.
+                type: integer
+                format: int64

@@ -1,0 +1,38 @@
+using Colo.Hosting;
+
+namespace Colo.Operator.Options;
+
+public sealed class VmOptions
+{
+    [Option("IMAGE", "image with QEMU and colo-vm-keeper. If it is set, the operator runs ProtectedVirtualMachines")]
+    public string Image { get; init; } = "";
+
+    [Option("Always|IfNotPresent|Never", "pull policy of that image")]
+    public string ImagePullPolicy { get; init; } = "IfNotPresent";
+
+    [Option("NAMES", "comma-separated Secrets for pulling that image")]
+    public IReadOnlyList<string> ImagePullSecrets { get; init; } = [];
+
+    [Option("DIR", "the agents' --socket-directory")]
+    public string SocketDirectory { get; init; } = "/run/colo/sockets";
+
+    [Option("auto|kvm|tcg", "accelerator of QEMU. auto uses KVM if the node has it")]
+    public string Accelerator { get; init; } = "auto";
+
+    [Option("NAMES", "comma-separated bridges of the nodes to which any VM may connect")]
+    public IReadOnlyList<string> AllowedBridges { get; init; } = [];
+
+    [Option("NAME", "resource of a device plugin for /dev/kvm. Without it, pods are privileged unless the accelerator is tcg")]
+    public string KvmResource { get; init; } = "";
+
+    [Option("NAME", "resource of a device plugin for /dev/net/tun. Without it, pods mount the node's device")]
+    public string TunResource { get; init; } = "";
+
+    [Option("NAME", "priority class of the VMs' pods")]
+    public string PriorityClass { get; init; } = "";
+
+    public bool IsEnabled => Image.Length > 0;
+
+    public IEnumerable<string> Faults() =>
+        Path.IsPathRooted(SocketDirectory) ? [] : [$"--vm-socket-directory: expected an absolute path, not '{SocketDirectory}'"];
+}

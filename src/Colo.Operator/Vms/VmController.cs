@@ -1,0 +1,96 @@
+using System.Collections.Concurrent;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Hosting;
+using Colo.Operator.Metrics;
+
+namespace Colo.Operator.Vms;
+
+/// <summary>Runs the ProtectedVirtualMachines. Only the leader runs it.</summary>
+internal sealed class VmController(
+    VmWatch watch, VmObjects objects, VmMetrics metrics, EventRecorder events, TimeProvider time, ILogger<VmController> log) : IReconciler
+{
+    /// <summary>A reconcile waits only for the API server, never for a node. All VMs of a lost node fail over at the same time.</summary>
+    private const int Workers = 16;
+
+    private static readonly TimeSpan OrphanRecheck = TimeSpan.FromSeconds(5);
+
+    private readonly ConcurrentDictionary<ObjectKey, VmSession> sessions = new();
+
+    public Task RunAsync(CancellationToken token) => Together.RunAsync(token, watch.RunAsync, ControlAsync);
+
+    public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        Resource<ProtectedVirtualMachine>? vm = watch.Vm(key);
+        if (sessions.TryGetValue(key, out VmSession? session) && session.Uid != vm?.Uid)
+        {
+            await ForgetAsync(key);
+        }
+
+        bool hasOrphans = await KillOrphansAsync(key, vm?.Uid, token);
+        if (vm is not null)
+        {
+            session = sessions.GetOrAdd(key, _ => new(vm, watch, objects, time));
+            if (await session.ReconcileAsync(vm, token) is { } outcome)
+            {
+                Report(session.Vm, outcome);
+                await session.FinishAsync(outcome.Status, token);
+                return ReconcileResult.After(outcome.Recheck);
+            }
+        }
+
+        return hasOrphans ? ReconcileResult.After(OrphanRecheck) : ReconcileResult.Done;
+    }
+
+    private async Task ControlAsync(CancellationToken token)
+    {
+        await watch.Synced.WaitAsync(token);
+        try
+        {
+            await new Controller(watch.Queue, this, new ControllerOptions { Name = watch.Queue.Name, Workers = Workers }, time, log)
+                .RunAsync(CancellationToken.None, token);
+        }
+        finally
+        {
+            await Task.WhenAll(sessions.Keys.Select(ForgetAsync));
+        }
+    }
+
+    /// <summary>Kills the pods whose VM is gone. The cache is no proof of that, because it lacks unreadable and unwatched VMs.</summary>
+    private async Task<bool> KillOrphansAsync(ObjectKey key, string? cachedUid, CancellationToken token)
+    {
+        List<Resource<VmPod>> orphans = [.. watch.PodsOf(key).Where(pod => pod.VmUid() != cachedUid)];
+        if (orphans.Count > 0 && await objects.FindAsync(key, token) is { } vm)
+        {
+            orphans.RemoveAll(pod => pod.VmUid() == vm.Uid);
+        }
+
+        foreach (Resource<VmPod> pod in orphans)
+        {
+            await objects.KillPodAsync(pod, token);
+        }
+
+        return orphans.Count > 0;
+    }
+
+    private void Report(Resource<ProtectedVirtualMachine> vm, VmOutcome outcome)
+    {
+        metrics.Observe(vm, outcome);
+        foreach (VolumeEvent happened in outcome.Events)
+        {
+            log.VmEvent(happened.IsWarning ? LogLevel.Warning : LogLevel.Information, vm.Key, happened.Reason, happened.Message);
+            events.Record(
+                VmWatch.Type.ReferenceTo(vm), happened.IsWarning ? EventType.Warning : EventType.Normal, happened.Reason, happened.Message);
+        }
+    }
+
+    private async Task ForgetAsync(ObjectKey key)
+    {
+        metrics.Forget(key);
+        if (sessions.TryRemove(key, out VmSession? session))
+        {
+            await session.DisposeAsync();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+using System.Globalization;
+using System.Text.Json;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+
+namespace Colo.Operator.Vms;
+
+/// <summary>The part of a VM's pod that the operator reads.</summary>
+internal sealed record VmPod(VmPodSpec Spec, VmPodStatus? Status = null)
+{
+    public string? KeeperImage => Spec.InitContainers?.FirstOrDefault(c => c.Name == VmPods.Keeper)?.Image;
+
+    public ContainerStatus? Keeper => Status?.InitContainerStatuses?.FirstOrDefault(c => c.Name == VmPods.Keeper);
+
+    public ContainerStatus? Qemu => Status?.ContainerStatuses?.FirstOrDefault(c => c.Name == VmPods.Qemu);
+}
+
+internal sealed record VmPodSpec(IReadOnlyList<ContainerSpec>? InitContainers);
+
+internal sealed record ContainerSpec(string Name, string? Image);
+
+internal sealed record VmPodStatus(
+    string? Phase, string? Reason, string? Message, IReadOnlyList<ContainerStatus>? InitContainerStatuses,
+    IReadOnlyList<ContainerStatus>? ContainerStatuses);
+
+internal sealed record ContainerStatus(string Name, string? ContainerId, ContainerState? State);
+
+internal sealed record ContainerState(ContainerDetail? Waiting, ContainerDetail? Terminated);
+
+internal sealed record ContainerDetail(string? Reason, string? Message, int ExitCode);
+
+internal static class VmPods
+{
+    public const string UidLabel = "colo.dev/vm-uid";
+    public const string TokenLabel = "colo.dev/vm-token";
+    public const string NameLabel = "colo.dev/vm-name";
+    public const string NamespaceLabel = "colo.dev/vm-namespace";
+
+    /// <summary>The ID of the keeper's former container. It is present from a change of the image until the new keeper runs.</summary>
+    public const string ReplacedKeeperAnnotation = "colo.dev/replaced-keeper";
+
+    public const string Keeper = "keeper";
+    public const string Qemu = "qemu";
+
+    /// <summary>A node chooses these texts, and the VM's status repeats them several times.</summary>
+    private const int MaxMessageLength = 600;
+
+    public static ResourceType<VmPod> Type { get; } = new("", "v1", "pods", JsonSerializerOptions.Web) { Kind = "Pod" };
+
+    public static string NameOf(string vmUid, long token) => "vm-" + VmDirectory.NameOf(vmUid, token);
+
+    public static string? VmUid(this Resource<VmPod> pod) => Find(pod.Metadata.Labels, UidLabel);
+
+    public static long Token(this Resource<VmPod> pod) =>
+        long.TryParse(Find(pod.Metadata.Labels, TokenLabel), CultureInfo.InvariantCulture, out long token) ? token : 0;
+
+    public static ObjectKey? VmKey(this Resource<VmPod> pod) =>
+        (Find(pod.Metadata.Labels, NamespaceLabel), Find(pod.Metadata.Labels, NameLabel)) is ({ Length: > 0 } space, { Length: > 0 } name)
+            ? new(space, name)
+            : null;
+
+    public static string? ReplacedKeeper(this Resource<VmPod> pod) => Find(pod.Metadata.Annotations, ReplacedKeeperAnnotation);
+
+    public static HostedInstance ToInstance(this Resource<VmPod> pod)
+    {
+        (HostedState state, string message) = EndOf(pod.Value) is { } end ? (HostedState.Ended, end)
+            : pod.IsBeingDeleted ? (HostedState.Terminating, "")
+            : (HostedState.Present, WaitOf(pod));
+        return new(pod.Token(), state, Printable.Of(message, MaxMessageLength)) { IsKeeperUpgrading = pod.ReplacedKeeper() is not null };
+    }
+
+    private static string? EndOf(VmPod pod) => pod switch
+    {
+        { Status: { Phase: "Failed", Reason: "OutOfmemory" } status } => $"the node has too little free memory ({status.Message})",
+        { Status: { Phase: "Failed", Reason.Length: > 0 } status } => $"the kubelet ended its pod ({Join(status.Reason, status.Message)})",
+        { Qemu.State.Terminated.Reason: "OOMKilled" } => "QEMU ran out of memory",
+        { Qemu.State.Terminated: { } qemu } => Join($"QEMU exited with code {qemu.ExitCode}", qemu.Message),
+        { Status.Phase: "Failed" or "Succeeded" } => "its pod has ended",
+        _ => null,
+    };
+
+    private static string WaitOf(Resource<VmPod> pod) =>
+        (pod.Value.Keeper?.State?.Waiting ?? pod.Value.Qemu?.State?.Waiting) is { } waiting
+            ? $"the pod {pod.Key} waits ({Join(waiting.Reason, waiting.Message)})"
+            : pod.Value.Keeper is null ? $"the pod {pod.Key} waits for its kubelet" : "";
+
+    private static string Join(string? reason, string? message) =>
+        string.IsNullOrWhiteSpace(message) ? reason ?? "" : $"{reason}: {message.Trim().ReplaceLineEndings(" ")}";
+
+    private static string? Find(IDictionary<string, string>? map, string key) =>
+        map is not null && map.TryGetValue(key, out string? value) ? value : null;
+}

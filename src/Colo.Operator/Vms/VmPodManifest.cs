@@ -1,0 +1,161 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Operator.Options;
+
+namespace Colo.Operator.Vms;
+
+/// <summary>The pod of one instance of a VM. README.md gives the reasons for its form.</summary>
+internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInstance instance, VmMachine machine)
+{
+    /// <summary>QEMU's own code, device models and buffers.</summary>
+    private const long QemuOverheadBytes = 256 << 20;
+
+    /// <summary>Page tables and dirty bitmaps grow with the guest. They take less than this fraction of its memory.</summary>
+    private const int MappingOverheadDivisor = 128;
+
+    /// <summary>Without KVM, QEMU may cache this much translated code. Only the limit includes it, because few guests fill it.</summary>
+    private const long TranslationCacheBytes = 1 << 30;
+
+    /// <summary>Most guests are idle most of the time. There is no limit.</summary>
+    private const int MilliCpusPerCore = 100;
+
+    private const string Tun = "/dev/net/tun";
+
+    /// <summary>
+    /// The container ignores SIGTERM, so that an eviction leaves time for a switchover or a shutdown. It ends with QEMU's exit code and
+    /// last errors, which the kubelet copies into the pod's status.
+    /// </summary>
+    private const string Script =
+        $"trap '' TERM; {VmDirectory.QemuScript}; tail -c 400 errors >&2; code=1; read -r code <exit-code; exit $code";
+
+    /// <summary>An evicted VM that cannot switch over needs the time for its shutdown.</summary>
+    private static readonly TimeSpan GracePeriod = VmPlanner.ShutdownTimeout + TimeSpan.FromSeconds(10);
+
+    private readonly VmDirectory directory = new(options.SocketDirectory, vm.Uid!, instance.Token);
+
+    /// <summary>Without a device plugin, only a privileged container may open /dev/kvm.</summary>
+    private bool IsPrivileged => options is { Accelerator: not "tcg", KvmResource: "" };
+
+    private bool MountsTun => machine.Networks.Count > 0 && options.TunResource.Length == 0 && !IsPrivileged;
+
+    private string Token => instance.Token.ToString(CultureInfo.InvariantCulture);
+
+    /// <param name="nodeUid">Null if the node has no Node object.</param>
+    public JsonNode ToJson(bool isSecondary, string? nodeUid) => JsonSerializer.SerializeToNode(
+        new
+        {
+            apiVersion = "v1",
+            kind = "Pod",
+            metadata = new
+            {
+                name = VmPods.NameOf(vm.Uid!, instance.Token),
+                labels = new JsonObject
+                {
+                    [VmPods.UidLabel] = vm.Uid,
+                    [VmPods.TokenLabel] = Token,
+                    [VmPods.NameLabel] = vm.Name,
+                    [VmPods.NamespaceLabel] = vm.Namespace,
+                },
+                annotations = Annotations(),
+                ownerReferences = nodeUid is null
+                    ? null
+                    : new[] { new { apiVersion = "v1", kind = "Node", name = instance.Node, uid = nodeUid, controller = true } },
+            },
+            spec = new
+            {
+                nodeName = instance.Node,
+                restartPolicy = "Never",
+                automountServiceAccountToken = false,
+                enableServiceLinks = false,
+                hostNetwork = machine.Networks.Any(network => network.Bridge is not null),
+                terminationGracePeriodSeconds = (int)GracePeriod.TotalSeconds,
+                priorityClassName = options.PriorityClass,
+                imagePullSecrets = options.ImagePullSecrets.Select(name => new { name }),
+                tolerations = new[] { new { @operator = "Exists" } },
+                securityContext = new { runAsUser = 0, runAsGroup = 0, seccompProfile = new { type = "RuntimeDefault" } },
+                initContainers = new[] { Keeper() },
+                containers = new[] { Qemu(isSecondary) },
+                volumes = AndTun(
+                    HostPath("tun", Tun, "CharDevice"),
+                    HostPath("sockets", options.SocketDirectory, "Directory"), HostPath("qemu", directory.Qemu, "DirectoryOrCreate")),
+            },
+        },
+        VolumeDocument.JsonOptions)!;
+
+    private JsonObject Annotations()
+    {
+        JsonObject annotations = new() { ["kubectl.kubernetes.io/default-container"] = VmPods.Keeper };
+        if (machine.Networks.Any(network => network.NetworkAttachmentDefinition is not null))
+        {
+            annotations["k8s.v1.cni.cncf.io/networks"] = string.Join(
+                ',', machine.Networks.Select((network, i) => $"{vm.Namespace}/{network.NetworkAttachmentDefinition}@net{i + 1}"));
+        }
+
+        return annotations;
+    }
+
+    private object Keeper() => new
+    {
+        name = VmPods.Keeper,
+        image = options.Image,
+        imagePullPolicy = options.ImagePullPolicy,
+        restartPolicy = "Always",
+        command = (string[])["dotnet", "/app/colo-vm-keeper.dll"],
+        args = (string[])
+        [
+            "--socket-directory", options.SocketDirectory, "--vm-uid", vm.Uid!, "--token", Token, "--address", "$(POD_IP)",
+            "--accelerator", options.Accelerator,
+        ],
+        env = new[] { new { name = "POD_IP", valueFrom = new { fieldRef = new { fieldPath = "status.podIP" } } } },
+        securityContext = SecurityContext(),
+        resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20),
+        volumeMounts = Mounts("sockets", options.SocketDirectory),
+    };
+
+    private object Qemu(bool isSecondary)
+    {
+        long guestBytes = machine.Memory.Bytes * (isSecondary ? 2 : 1);
+        long requestBytes = guestBytes + (guestBytes / MappingOverheadDivisor) + QemuOverheadBytes;
+        long limitBytes = requestBytes + (options.Accelerator == "kvm" ? 0 : TranslationCacheBytes);
+        return new
+        {
+            name = VmPods.Qemu,
+            image = machine.Image,
+            imagePullPolicy = options.ImagePullPolicy,
+            command = (string[])["sh", "-c", Script, "sh", directory.Qemu],
+            terminationMessagePolicy = "FallbackToLogsOnError",
+            securityContext = SecurityContext(),
+            resources = Resources(machine.Cpu.Cores * MilliCpusPerCore, requestBytes, limitBytes),
+            volumeMounts = Mounts("qemu", directory.Qemu),
+        };
+    }
+
+    private object SecurityContext() => IsPrivileged
+        ? new { privileged = true, readOnlyRootFilesystem = true }
+        : new
+        {
+            allowPrivilegeEscalation = false,
+            readOnlyRootFilesystem = true,
+            capabilities = new { drop = (string[])["ALL"], add = (string[])(machine.Networks.Count > 0 ? ["NET_ADMIN"] : []) },
+        };
+
+    private object Resources(int milliCpus, long requestBytes, long limitBytes)
+    {
+        JsonObject limits = new() { ["memory"] = limitBytes };
+        foreach (string device in ((string[])[options.KvmResource, options.TunResource]).Where(name => name.Length > 0))
+        {
+            limits[device] = 1;
+        }
+
+        return new { requests = new { cpu = $"{milliCpus}m", memory = requestBytes }, limits };
+    }
+
+    private object[] Mounts(string name, string mountPath) => AndTun(new { name = "tun", mountPath = Tun }, new { name, mountPath });
+
+    private object[] AndTun(object tun, params object[] others) => MountsTun ? [.. others, tun] : others;
+
+    private static object HostPath(string name, string path, string type) => new { name, hostPath = new { path, type } };
+}

@@ -1,0 +1,195 @@
+using System.Globalization;
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using k8s.Models;
+
+namespace Colo.Operator.Vms;
+
+/// <summary>One VM in this process, and the cluster as its reconciler sees it. It is safe to lose. Not thread-safe.</summary>
+internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch watch, VmObjects objects, TimeProvider time)
+    : IVmHost, IAsyncDisposable
+{
+    /// <summary>The value is "VERB TIME". The answer is in status.record.lastRequest, with the same time.</summary>
+    public const string RequestAnnotation = "colo.dev/vm-request";
+
+    private const string Finalizer = "colo.dev/vm";
+
+    /// <summary>Longer than any known verb.</summary>
+    private const int MaxVerbLength = 32;
+
+    /// <summary>The checkpoint counters change every second.</summary>
+    private static readonly TimeSpan CounterInterval = TimeSpan.FromSeconds(30);
+
+    /// <summary>A new leader has no reports yet. It waits this long for them before it calls a running VM's keepers silent.</summary>
+    private static readonly TimeSpan FirstReportTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly ObjectKey key = first.Key;
+    private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
+    private readonly VmReconciler reconciler = new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key));
+    private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
+    private IReadOnlyList<Resource<VmPod>> pods = [];
+    private long writtenAt = time.GetTimestamp();
+    private string? refusedRequest;
+
+    public string Uid { get; } = first.Uid;
+
+    public Resource<ProtectedVirtualMachine> Vm => newest.Value;
+
+    public string Image => objects.Options.Image;
+
+    private VmRecord Record => Vm.Value.Status?.Record ?? new();
+
+    /// <summary>Stores a changed record and acts on it. The caller reports the outcome, and then calls <see cref="FinishAsync"/>.</summary>
+    /// <returns>Null if the VM is being deleted and the operator has nothing more to do.</returns>
+    public async Task<VmOutcome?> ReconcileAsync(Resource<ProtectedVirtualMachine> informed, CancellationToken token)
+    {
+        newest.Begin(informed);
+        await ReadPodsAsync(token);
+        if (!Vm.IsBeingDeleted)
+        {
+            if (await objects.Finalizers.AddAsync(Vm, Finalizer, token) is not { } kept)
+            {
+                return null;
+            }
+
+            newest.Wrote(kept);
+        }
+        else if (Record is { Primary: null, Secondary: null } && await TryReleaseAsync(token))
+        {
+            return null;
+        }
+
+        VmRequest? request = ReadRequest(out VolumeEvent? refusal);
+        VmOutcome outcome = await reconciler.ReconcileAsync(Vm.Value, request, this, token);
+        return refusal is null ? outcome : outcome with { Events = [.. outcome.Events, refusal] };
+    }
+
+    /// <summary>Writes the status if that is due, and upgrades the keepers.</summary>
+    public async Task FinishAsync(VmStatus status, CancellationToken token)
+    {
+        if (adoptedAt is { } at && time.GetElapsedTime(at) < FirstReportTimeout)
+        {
+            return;
+        }
+
+        VmStatus stored = Vm.Value.Status ?? new();
+        bool onlyCounters = stored.Checkpoint is not null && status.Checkpoint is not null
+            && time.GetElapsedTime(writtenAt) < CounterInterval;
+        if (VolumeDocument.ToJson(onlyCounters ? status with { Checkpoint = stored.Checkpoint } : status) != VolumeDocument.ToJson(stored))
+        {
+            await StoreRecordAsync(status, token);
+        }
+
+        await UpgradeKeeperAsync(status, token);
+    }
+
+    public ValueTask DisposeAsync() => reconciler.DisposeAsync();
+
+    public ReplicatedVolume? FindVolume(string name) => watch.Cluster.Volume(new(key.Namespace, name))?.Value;
+
+    public string? OtherUserOf(string volume) => watch.UsersOf(new(key.Namespace, volume))
+        .Where(vm => vm.Metadata.Name != key.Name)
+        .Append(Vm.Value with { Status = null })
+        .OrderByDescending(vm => VmWatch.RunsWith(vm, volume))
+        .ThenBy(vm => vm.Metadata.CreationTimestamp)
+        .ThenBy(vm => vm.Metadata.Name, StringComparer.Ordinal)
+        .First().Metadata.Name is var owner && owner != key.Name ? owner : null;
+
+    public VmReason? ObstacleTo(VmSpec spec) =>
+        VmRules.FaultsOf(spec).FirstOrDefault() is { } fault ? new("InvalidSpec", fault)
+        : spec.Networks.Select(network => network.Bridge).OfType<string>().Except(objects.Options.AllowedBridges, StringComparer.Ordinal)
+            .FirstOrDefault() is { } bridge
+            ? new("BridgeNotAllowed", $"the bridge {bridge} is not allowed. An administrator can add it to the chart's vm.allowedBridges")
+        : null;
+
+    public bool AcceptsVms(string node) => watch.Cluster.Node(node)?.Value is not { } found
+        || !(found.Spec?.Unschedulable == true || found.GetLabel(NodeInventory.ExcludedLabel) == "true");
+
+    public IReadOnlyList<HostedInstance> Instances() => [.. pods.Select(pod => pod.ToInstance())];
+
+    public async Task StoreRecordAsync(VmStatus status, CancellationToken token)
+    {
+        newest.Wrote(await objects.ReplaceStatusAsync(Vm, status, token));
+        writtenAt = time.GetTimestamp();
+    }
+
+    public Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
+    {
+        VmPodManifest pod = new(objects.Options, Vm.Value.Metadata, instance, machine);
+        return objects.CreatePodAsync(pod.ToJson(isSecondary, watch.Cluster.Node(instance.Node)?.Uid), token);
+    }
+
+    public Task RemoveAsync(long instanceToken, CancellationToken token) =>
+        PodOf(instanceToken) is { } pod ? objects.KillPodAsync(pod, token) : Task.CompletedTask;
+
+    public Task RequestSwitchoverAsync(string volume, string node, CancellationToken token) =>
+        objects.RequestSwitchoverAsync(new(key.Namespace, volume), node, token);
+
+    /// <summary>An instance without a pod counts as ended. So the API server must confirm that, because the cache may lag.</summary>
+    private async Task ReadPodsAsync(CancellationToken token)
+    {
+        pods = [.. watch.PodsOf(key).Where(pod => pod.VmUid() == Uid)];
+        if (new[] { Record.Primary, Record.Secondary }.Any(instance => instance is not null && PodOf(instance.Token) is null))
+        {
+            pods = await objects.ListPodsAsync(Uid, token);
+        }
+    }
+
+    private async Task<bool> TryReleaseAsync(CancellationToken token)
+    {
+        pods = pods.Count > 0 ? pods : await objects.ListPodsAsync(Uid, token);
+        foreach (Resource<VmPod> pod in pods)
+        {
+            await objects.KillPodAsync(pod, token);
+        }
+
+        if (pods.Count == 0)
+        {
+            newest.Wrote(await objects.Finalizers.RemoveAsync(Vm, finalizer => finalizer == Finalizer, token));
+        }
+
+        return pods.Count == 0;
+    }
+
+    private VmRequest? ReadRequest(out VolumeEvent? refusal)
+    {
+        refusal = null;
+        string? text = Vm.Value.Metadata.Annotations?.GetValueOrDefault(RequestAnnotation);
+        if (text?.Split(' ', 2) is [var verb, var made]
+            && DateTimeOffset.TryParse(made, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset at))
+        {
+            return new(Printable.Of(verb, MaxVerbLength), at);
+        }
+
+        if (text is not null && text != refusedRequest)
+        {
+            refusal = new("RequestRefused", $"{RequestAnnotation} must be a verb, a space and a time (RFC 3339)", IsWarning: true);
+        }
+
+        refusedRequest = text;
+        return null;
+    }
+
+    /// <summary>Upgrades one keeper at a time, the secondary's first. So a broken image does not reach the primary.</summary>
+    private async Task UpgradeKeeperAsync(VmStatus status, CancellationToken token)
+    {
+        Resource<VmPod>[] pair = [.. new[] { PodOf(Record.Secondary?.Token), PodOf(Record.Primary?.Token) }.OfType<Resource<VmPod>>()];
+        Resource<VmPod>? outdated = pair.FirstOrDefault(pod => pod.Value.KeeperImage != Image);
+        Resource<VmPod>? upgrading = pair.FirstOrDefault(pod => pod.ReplacedKeeper() is not null);
+
+        // A keeper that is stuck in an upgrade gets a corrected image at once.
+        if (outdated is not null && (upgrading is null ? status.Phase == VmPhase.Protected : upgrading == outdated))
+        {
+            await objects.BeginKeeperUpgradeAsync(outdated, token);
+        }
+        else if (upgrading?.Value.Keeper?.ContainerId is { } running && running != upgrading.ReplacedKeeper()
+            && status.Conditions.Any(c => c is { Type: ConditionType.Ready, Status: "True" }))
+        {
+            await objects.EndKeeperUpgradeAsync(upgrading, token);
+        }
+    }
+
+    private Resource<VmPod>? PodOf(long? instanceToken) => pods.FirstOrDefault(pod => pod.Token() == instanceToken);
+}

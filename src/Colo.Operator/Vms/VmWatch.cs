@@ -1,0 +1,96 @@
+using Colo.Contracts;
+using Colo.Kubernetes;
+using Colo.Operator.Cluster;
+using Colo.Operator.Events;
+using Colo.Operator.Hosting;
+using Colo.Operator.Options;
+using k8s;
+
+namespace Colo.Operator.Vms;
+
+/// <summary>Watches VMs and their pods. It queues a VM when the VM, one of its pods or one of its volumes changes.</summary>
+internal sealed class VmWatch : IDisposable
+{
+    /// <summary>A VM with status and managed fields has about 10 KiB.</summary>
+    private const int MaxObjectBytes = 64 << 10;
+
+    /// <summary>A failover may be waiting for the retry of a failed reconcile.</summary>
+    private static readonly TimeSpan LongestRetryDelay = TimeSpan.FromSeconds(2);
+
+    private readonly IReadOnlyList<Informer<ProtectedVirtualMachine>> vms;
+    private readonly Informer<VmPod> pods;
+
+    public VmWatch(
+        IKubernetes api, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<VmWatch> log)
+    {
+        Cluster = cluster;
+        Queue = new("protectedvirtualmachine", new WorkQueueOptions { MaxDelay = LongestRetryDelay }, time);
+        IReadOnlyList<string> namespaces = options.WatchNamespaces.Count == 0 ? [""] : options.WatchNamespaces;
+        vms = [.. namespaces.Select(ns => new Informer<ProtectedVirtualMachine>(api, Type, new() { Namespace = ns }, time, log))];
+        pods = new(api, VmPods.Type, new() { Namespace = options.Namespace, LabelSelector = VmPods.UidLabel }, time, log);
+        foreach (Informer<ProtectedVirtualMachine> informer in vms)
+        {
+            informer.Changed += change => Queue.Add(change.Key);
+            informer.Unreadable += vm => events.Record(
+                Type.ReferenceTo(new(vm.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
+                $"the operator cannot read this VM: {vm.Reason}");
+        }
+
+        pods.Changed += OnPod;
+        cluster.VolumeChanged += OnVolume;
+    }
+
+    public static ResourceType<ProtectedVirtualMachine> Type { get; } =
+        new(ReplicatedVolume.Group, ReplicatedVolume.Version, ProtectedVirtualMachine.Plural, VolumeDocument.JsonOptions)
+        {
+            Kind = ProtectedVirtualMachine.KindName,
+            MaxObjectBytes = MaxObjectBytes,
+        };
+
+    /// <summary>Volumes and nodes.</summary>
+    public ClusterWatch Cluster { get; }
+
+    public WorkQueue Queue { get; }
+
+    public Task Synced => Task.WhenAll([.. vms.Select(v => v.Synced), pods.Synced]);
+
+    public Resource<ProtectedVirtualMachine>? Vm(ObjectKey key) => vms.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
+
+    /// <summary>The VMs that name the volume in their spec, or run with it.</summary>
+    public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vms.SelectMany(v => v.List())
+        .Where(vm => vm.Key.Namespace == volume.Namespace)
+        .Select(vm => vm.Value)
+        .Where(vm => vm.Spec.Disks.Any(disk => disk.Volume == volume.Name) || RunsWith(vm, volume.Name));
+
+    /// <summary>Includes the pods of earlier VMs with this name.</summary>
+    public IEnumerable<Resource<VmPod>> PodsOf(ObjectKey vm) => pods.List().Where(pod => pod.VmKey() == vm);
+
+    public static bool RunsWith(ProtectedVirtualMachine vm, string volume) =>
+        vm.Status?.Record is { Machine: { } machine } record && (record.Primary ?? record.Secondary) is not null
+        && machine.Disks.Any(disk => disk.Volume == volume);
+
+    public Task RunAsync(CancellationToken token) =>
+        Together.RunAsync(token, [.. vms.Select(v => (Func<CancellationToken, Task>)v.RunAsync), pods.RunAsync]);
+
+    public void Dispose()
+    {
+        Cluster.VolumeChanged -= OnVolume;
+        Queue.Dispose();
+    }
+
+    private void OnPod(ResourceChange<VmPod> change)
+    {
+        if ((change.New ?? change.Old)!.VmKey() is { } vm)
+        {
+            Queue.Add(vm);
+        }
+    }
+
+    private void OnVolume(ResourceChange<ReplicatedVolume> change)
+    {
+        foreach (ProtectedVirtualMachine vm in UsersOf(change.Key))
+        {
+            Queue.Add(new(vm.Metadata.Namespace, vm.Metadata.Name));
+        }
+    }
+}

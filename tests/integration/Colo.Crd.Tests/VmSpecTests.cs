@@ -1,0 +1,133 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+using Colo.Testing.Kube;
+using Colo.Testing.Local;
+
+namespace Colo.Crd.Tests;
+
+/// <summary>The API server and <see cref="VmRules"/> agree on the spec of a ProtectedVirtualMachine.</summary>
+public abstract class VmSpecTests(CrdFixture crd) : IAsyncLifetime
+{
+    private const string Minimal = "{'memory': '1Gi', 'disks': [{'name': 'root', 'volume': 'a'}]}";
+    private const string Lockstep = "'protection': {'mode': 'Lockstep'}";
+
+    private string vms = "";
+
+    public async ValueTask InitializeAsync()
+    {
+        vms = $"/apis/colo.dev/v1alpha1/namespaces/{await crd.NewNamespaceAsync()}/protectedvirtualmachines";
+        if (!(await crd.Server.SendAsync(HttpMethod.Get, "/apis/colo.dev/v1alpha1")).Body.ToJsonString()
+            .Contains(ProtectedVirtualMachine.Plural, StringComparison.Ordinal))
+        {
+            await crd.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
+            await crd.Admin.OutputAsync("wait", "--for=condition=Established", "crd/protectedvirtualmachines.colo.dev", "--timeout=60s");
+        }
+    }
+
+    [Theory]
+    [InlineData("{}")]
+    [InlineData("{'memory': '1.5Gi', 'cpu': {'cores': 64, 'model': 'host'}}")]
+    [InlineData("{'memory': 134217728, 'cpu': {'cores': 8}, 'protection': {'mode': 'Lockstep', 'suspended': true}}")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'br0', 'mac': '52:54:00:77:00:10'}, {'name': 'b', 'bridge': 'br1'}]}")]
+    [InlineData("{'networks': [{'name': 'a', 'networkAttachmentDefinition': 'lan', 'model': 'E1000'}]}")]
+    public async Task A_valid_spec_is_accepted_with_the_defaults_of_the_code(string fields)
+    {
+        KubeAnswer created = await CreateAsync(fields);
+        created.IsSuccess.ShouldBeTrue($"{created.Body}");
+        VmRules.FaultsOf(Read(Spec(fields))).ShouldBeEmpty();
+        VolumeDocument.ToJson(Read(created.Body["spec"]!)).ShouldBe(VolumeDocument.ToJson(Read(Spec(fields))));
+        created.Body["status"].ShouldBeNull();
+    }
+
+    [Theory]
+    [InlineData($"{{'cpu': {{'cores': 9}}, {Lockstep}}}", "cpu.cores", "at most 8 in mode Lockstep")]
+    [InlineData($"{{'cpu': {{'model': 'host'}}, {Lockstep}}}", "cpu.model", "passthrough")]
+    [InlineData("{'cpu': {'model': 'qemu64,+vmx'}}", "cpu.model", "should match")]
+    [InlineData("{'memory': '1Mi'}", "memory", "from 16Mi to 1Ti")]
+    [InlineData("{'disks': []}", "disks", "at least 1")]
+    [InlineData("{'disks': [{'name': 'a', 'volume': 'v'}, {'name': 'b', 'volume': 'v'}]}", "disks", "different volumes")]
+    [InlineData("{'networks': [{'name': 'a'}]}", "networks", "all have a bridge")]
+    [InlineData("{'networks': [{'name': 'a', 'bridge': 'b'}, {'name': 'a', 'bridge': 'c'}]}", "networks", "different names")]
+    [InlineData("{'networks': [{'name': 'a', 'networkAttachmentDefinition': 'other/lan'}]}", "networks", "should match")]
+    [InlineData("{'protection': {'suspended': true}}", "protection.suspended", "needs mode Lockstep")]
+    [InlineData("{'protection': {'checkpointInterval': '1ms'}}", "protection.checkpointInterval", "from 50ms to 1m")]
+    public async Task An_invalid_spec_is_rejected_with_the_reason(string fields, string path, string reason)
+    {
+        ShouldName(await CreateAsync(fields), path, reason);
+        VmRules.FaultsOf(Read(Spec(fields))).ShouldHaveSingleItem().ShouldStartWith($"spec.{path}");
+    }
+
+    [Fact]
+    public async Task A_device_of_the_node_is_rejected_with_the_reason() =>
+        ShouldName(await CreateAsync("{'hostDevices': [{'name': 'gpu'}]}"), "hostDevices", "cannot move to another node");
+
+    [Theory]
+    [InlineData("cpu", "{'cores': 2}")]
+    [InlineData("memory", "'2Gi'")]
+    [InlineData("disks", "[{'name': 'root', 'volume': 'a'}, {'name': 'data', 'volume': 'b'}]")]
+    [InlineData("networks", "[{'name': 'a', 'bridge': 'br0'}]")]
+    public async Task The_hardware_changes_only_while_the_VM_is_stopped(string field, string value)
+    {
+        await CreateAsync("{}");
+        ShouldName(await PatchAsync("", $"{{'spec': {{'{field}': {value}}}}}"), field, "there is no hot plug");
+        (await PatchAsync("", $"{{'spec': {{{Lockstep}}}}}")).IsSuccess.ShouldBeTrue();
+        (await PatchAsync("", $"{{'spec': {{'running': false, '{field}': {value}}}}}")).IsSuccess.ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task The_status_gets_neither_the_defaults_nor_the_limits_of_the_spec()
+    {
+        const string status = "{'record':{'machine':{'cpu':{'cores':1000},'memory':'1','networks':[{'name':'NOT A NAME'}]}}}";
+        await CreateAsync("{}");
+        KubeAnswer written = await PatchAsync("/status", $"{{'status': {status}}}");
+        JsonNode.DeepEquals(written.Body["status"], Json(status)).ShouldBeTrue($"{written.Body}");
+    }
+
+    [Fact]
+    public async Task The_sample_is_accepted()
+    {
+        string sample = Path.Combine(Built.Repository, "config", "samples", "vm.yaml");
+        VmSpec spec = VolumeManifest.ParseWithVms(await File.ReadAllTextAsync(sample)).Vms.ShouldHaveSingleItem().Spec;
+        (await CreateAsync(VolumeDocument.ToJson(spec))).IsSuccess.ShouldBeTrue();
+    }
+
+    public ValueTask DisposeAsync()
+    {
+        GC.SuppressFinalize(this);
+        return ValueTask.CompletedTask;
+    }
+
+    private Task<KubeAnswer> CreateAsync(string fields)
+    {
+        JsonObject vm = Given.Volume(Spec(fields).ToJsonString(), "vm");
+        vm["kind"] = ProtectedVirtualMachine.KindName;
+        return crd.Server.SendAsync(HttpMethod.Post, vms, vm);
+    }
+
+    private Task<KubeAnswer> PatchAsync(string subresource, string patch) =>
+        crd.Server.SendAsync(HttpMethod.Patch, $"{vms}/vm{subresource}", Json(patch), "application/merge-patch+json");
+
+    private static void ShouldName(KubeAnswer answer, string path, string reason)
+    {
+        $"{answer.Body}".ShouldNotContain("evaluating rule");
+        answer.Causes.ShouldContain(
+            cause => cause.StartsWith($"spec.{path}", StringComparison.Ordinal) && cause.Contains(reason, StringComparison.Ordinal),
+            $"{answer.Body}");
+    }
+
+    private static JsonObject Spec(string fields)
+    {
+        JsonObject spec = Json(Minimal);
+        foreach ((string name, JsonNode? value) in Json(fields))
+        {
+            spec[name] = value!.DeepClone();
+        }
+
+        return spec;
+    }
+
+    private static VmSpec Read(JsonNode spec) => VolumeDocument.FromJson<VmSpec>(spec.ToJsonString());
+
+    private static JsonObject Json(string text) => JsonNode.Parse(text.Replace('\'', '"'))!.AsObject();
+}

@@ -1,0 +1,67 @@
+using System.Net.Sockets;
+using Colo.Contracts;
+
+namespace Colo.Operator.Tests.Vms;
+
+/// <summary>A keeper without QEMU that reaches each goal at once.</summary>
+internal sealed class FakeKeeper : IAsyncDisposable
+{
+    private readonly Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+    private readonly CancellationTokenSource end = new();
+    private readonly Task serving;
+    private VmState state;
+
+    public FakeKeeper(VmDirectory directory)
+    {
+        Directory.CreateDirectory(directory.Root);
+        listener.Bind(new UnixDomainSocketEndPoint(directory.KeeperSocket));
+        listener.Listen();
+        serving = ServeAsync();
+    }
+
+    public bool IsPoweredOff => state == VmState.PoweredOff;
+
+    /// <summary>The secondary to which this primary has connected.</summary>
+    public long SecondaryToken { get; private set; }
+
+    /// <summary>Set it to let this secondary follow.</summary>
+    public bool HasPrimary { get; set; }
+
+    public async ValueTask DisposeAsync()
+    {
+        await end.CancelAsync();
+        await serving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        listener.Dispose();
+        end.Dispose();
+    }
+
+    private async Task ServeAsync()
+    {
+        while (true)
+        {
+            using Socket agent = await listener.AcceptAsync(end.Token);
+            try
+            {
+                await KeeperMessage.SendAsync(agent, Obey(await KeeperMessage.ReceiveAsync(agent, VmOrder.Parser, end.Token)), end.Token);
+            }
+            catch (Exception e) when (e is IOException or SocketException)
+            {
+                // The operator has replaced its order.
+            }
+        }
+    }
+
+    private VmReport Obey(VmOrder order)
+    {
+        state = order.Goal switch
+        {
+            VmGoal.Run => VmState.Running,
+            VmGoal.Protect => VmState.Protected,
+            VmGoal.Follow => HasPrimary ? VmState.Following : VmState.Listening,
+            VmGoal.ShutDown => VmState.PoweredOff,
+            _ => state,
+        };
+        SecondaryToken = order.Secondary?.Token ?? 0;
+        return new() { Version = (long)state + 1, State = state, Qemu = "fake", SecondaryToken = SecondaryToken };
+    }
+}
