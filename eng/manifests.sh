@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes what is derived, so that nothing is said twice: the chart's copy of the CRD (from crds/), and the manifests under config/ (from
+# Writes what is derived, so that nothing is said twice: the chart's copies of the CRDs (from crds/), and the manifests under config/ (from
 # the chart, with its defaults, but with certificates from externally managed Secrets). A test fails if they differ.
 #
 #   eng/manifests.sh [ROOT]     ROOT: the repository to write into (default: this one)
@@ -36,6 +36,7 @@ main() {
   render keeper-daemonset.yaml agent/keeper.yaml
   render admission-policy.yaml admission/policy.yaml
   render csi-policy.yaml admission/csi-policy.yaml
+  render vm-policy.yaml admission/vm-policy.yaml
   render tls-certmanager.yaml certmanager/certificates.yaml --set tls.mode=certManager
   render podmonitor.yaml monitoring/podmonitor.yaml --set monitoring.podMonitor.enabled=true
   render prometheusrule.yaml monitoring/prometheusrule.yaml --set monitoring.prometheusRule.enabled=true

@@ -4,12 +4,13 @@ nameOverride: ""
 fullnameOverride: ""
 
 image:
-  # Two images come from one Dockerfile: <repository>-operator and <repository>-agent.
+  # The images come from one Dockerfile: <repository>-operator, <repository>-agent and, for vm.enabled, <repository>-vm.
   repository: ghcr.io/colo-operator/colo
   tag: ""                         # empty: the chart's appVersion
   digest:                         # sha256:...; overrides the tag
     operator: ""
     agent: ""
+    vm: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []              # [{name: ...}]
 
@@ -132,6 +133,17 @@ csi:
     resources:
       requests: {cpu: 5m, memory: 32Mi}
 
+# ProtectedVirtualMachines. Their pods run in the chart's namespace. The operator may then create pods there, so its token is as powerful
+# as root on every node (SECURITY.md).
+vm:
+  enabled: false
+  accelerator: auto               # auto | kvm | tcg. auto uses KVM if the node has it. Both nodes of a VM need the same
+  allowedBridges: []              # the bridges of the nodes to which the VMs of all namespaces may connect
+  # Resources of device plugins, such as devices.kubevirt.io/kvm and devices.kubevirt.io/tun.
+  kvmResource: ""                 # empty: the pods are privileged, unless the accelerator is tcg
+  tunResource: ""                 # empty: the pods mount /dev/net/tun from the node
+  priorityClassName: ""
+
 serviceAccounts:
   operator: {name: "", annotations: {}}
   agent: {name: "", annotations: {}}
@@ -172,11 +184,11 @@ monitoring:
     annotations: {}
 
 crds:
-  install: true                   # `helm uninstall` keeps the CRD, because deleting it would delete every ReplicatedVolume
+  install: true                   # `helm uninstall` keeps the CRDs, because deleting them would delete every volume and VM
 
 rbac:
   create: true
-  # Adds ReplicatedVolumes to the ClusterRoles view, edit and admin.
+  # Adds volumes and VMs to the ClusterRoles view, edit and admin.
   aggregate: true
 
 # Limits each agent to its own Lease, and to the secondary's state of the volumes whose primary is on its node.
@@ -192,7 +204,7 @@ podDisruptionBudget:
   maxUnavailable: 1               # minAvailable is not offered, because with one replica it would block every drain
 
 networkPolicy:
-  enabled: false                  # only for the operator; a NetworkPolicy does not apply to the agents on the host network
+  enabled: false                  # for the operator and the VMs; a NetworkPolicy does not apply to pods on the host network
   metricsFrom: []                 # peers that may scrape; empty: all
 
 priorityClassName: ""             # overrides operator.priorityClassName and agent.priorityClassName

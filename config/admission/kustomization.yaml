@@ -2,3 +2,4 @@
 resources:
   - policy.yaml
   - csi-policy.yaml
+  - vm-policy.yaml

@@ -172,6 +172,41 @@ spec:
           for: 1m
           labels:
             severity: critical
+    - name: colo-vms
+      rules:
+        - alert: ColoVmDown
+          annotations:
+            description: For two minutes the operator has had no report that this VM runs,
+              although spec.running is true.
+            runbook: Run `kubectl describe pvm -n {{ $labels.namespace }} {{ $labels.vm }}`.
+              The message of the condition Ready says what the VM waits for. If it names a
+              volume, describe that volume with `kubectl describe rvol`. Otherwise run `kubectl
+              get pods -A -o wide -l colo.dev/vm-namespace={{ $labels.namespace }},colo.dev/vm-name={{
+              $labels.vm }}`, and read the pod's Events and log. With the reason PrimarySilent,
+              the guest may still run. With BackOff, the operator boots it again at the time
+              in the message.
+            summary: VM {{ $labels.namespace }}/{{ $labels.vm }} does not run, or its keeper
+              does not answer
+          expr: max by (namespace, vm) (colo_vm_ready) == 0
+          for: 2m
+          labels:
+            severity: critical
+        - alert: ColoVmNotProtected
+          annotations:
+            description: The VM runs, but for five minutes it has lacked the protection of
+              spec.protection.mode. If its node fails now, the guest boots again. If a volume
+              has no secondary in sync, the VM waits for that node instead.
+            runbook: 'Run `kubectl describe pvm -n {{ $labels.namespace }} {{ $labels.vm }}`,
+              and read the condition Protected. NeedsSecondNode: uncordon the node that the
+              message names, or see ColoVolumeNotProtected for the volume that it names. SecondaryFailed:
+              remove the cause in the message. The operator tries again within five minutes.
+              DisksApart: give all volumes of the VM the same spec.placement. Suspended: set
+              spec.protection.suspended to false.'
+            summary: VM {{ $labels.namespace }}/{{ $labels.vm }} is not protected
+          expr: max by (namespace, vm) (colo_vm_ready - colo_vm_protected) == 1
+          for: 5m
+          labels:
+            severity: warning
     - name: colo-processes
       rules:
         - alert: ColoAgentDown

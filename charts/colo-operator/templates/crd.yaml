@@ -5,4 +5,6 @@
 {{- regexReplaceAllLiteral "(?m)^metadata:\n" $crd $keep }}
 ---
 {{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_imagesources.yaml") $keep }}
+---
+{{ regexReplaceAllLiteral "(?m)^metadata:\n" (.Files.Get "files/crds/colo.dev_protectedvirtualmachines.yaml") $keep }}
 {{- end }}

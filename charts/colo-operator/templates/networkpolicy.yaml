@@ -20,4 +20,22 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+{{- if .Values.vm.enabled }}
+---
+# Only the other QEMU of a pair connects to a VM's pod. The guest's own traffic does not use the pod network.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "colo-operator.fullname" . }}-vms
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "vm") | nindent 2 }}
+spec:
+  podSelector:
+    matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}]
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}]
+{{- end }}
 {{- end }}

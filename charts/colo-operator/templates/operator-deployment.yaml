@@ -71,6 +71,27 @@ spec:
             {{- if include "colo-operator.hasSidecars" . }}
             - --csi-socket=/csi/csi.sock
             {{- end }}
+            {{- if .Values.vm.enabled }}
+            - --vm-image={{ include "colo-operator.image" (list . "vm") }}
+            - --vm-image-pull-policy={{ .Values.image.pullPolicy }}
+            {{- with .Values.imagePullSecrets }}
+            - --vm-image-pull-secrets={{ range $i, $secret := . }}{{ if $i }},{{ end }}{{ $secret.name }}{{ end }}
+            {{- end }}
+            - --vm-socket-directory={{ .Values.agent.runDirectory }}/sockets
+            - --vm-accelerator={{ .Values.vm.accelerator }}
+            {{- with .Values.vm.allowedBridges }}
+            - --vm-allowed-bridges={{ join "," . }}
+            {{- end }}
+            {{- with .Values.vm.kvmResource }}
+            - --vm-kvm-resource={{ . }}
+            {{- end }}
+            {{- with .Values.vm.tunResource }}
+            - --vm-tun-resource={{ . }}
+            {{- end }}
+            {{- with .Values.vm.priorityClassName }}
+            - --vm-priority-class={{ . }}
+            {{- end }}
+            {{- end }}
             - --log-format={{ .Values.operator.logFormat }}
             {{- if include "colo-operator.hasTls" . }}
             - --tls-certificate-file=/etc/colo/tls/tls.crt

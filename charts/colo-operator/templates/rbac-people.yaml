@@ -10,10 +10,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes, imagesources]
+    resources: [replicatedvolumes, imagesources, protectedvirtualmachines]
     verbs: [get, list, watch]
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes/status]
+    resources: [replicatedvolumes/status, protectedvirtualmachines/status]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -27,6 +27,6 @@ metadata:
 rules:
   # Users cannot write the status, because it holds the record that names the primary.
   - apiGroups: [colo.dev]
-    resources: [replicatedvolumes, imagesources]
+    resources: [replicatedvolumes, imagesources, protectedvirtualmachines]
     verbs: [create, update, patch, delete]
 {{- end }}

@@ -65,6 +65,16 @@ public sealed class AcceptedTests(InstalledChart cluster)
             .EnsureSuccess();
 
     [Fact]
+    public async Task Without_vm_enabled_a_valid_VM_is_refused_with_the_reason()
+    {
+        string sample = Path.Combine(Built.Repository, "config", "samples", "vm.yaml");
+        await Eventually.TrueAsync(
+            async () => (await cluster.Admin.RunAsync("apply", "--dry-run=server", "-n", "default", "-f", sample)).Error
+                .Contains("turn them on with the chart's value vm.enabled", StringComparison.Ordinal),
+            "the policy refuses the VM");
+    }
+
+    [Fact]
     public async Task An_object_with_a_field_that_does_not_exist_would_be_noticed()
     {
         string wrong = (await ColoChart.TryTemplateAsync(Version)).EnsureSuccess()

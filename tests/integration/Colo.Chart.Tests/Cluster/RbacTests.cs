@@ -54,6 +54,8 @@ public sealed class RbacTests(InstalledChart cluster)
         (Operator, "get,list,watch", "secrets", ColoChart.Namespace),
         (Operator, "watch,create,delete", "pods", ColoChart.Namespace),
         (Operator, "get", "pods", "vms"),
+        (Operator, "patch", "pods", ColoChart.Namespace),
+        (Operator, "get,list,patch", "protectedvirtualmachines.colo.dev", "vms"),
         (Operator, "watch,create,delete", Requests, "-"),
         (Operator, "approve,sign", "signers.certificates.k8s.io=kubernetes.io/kubelet-serving", "-"),
         (Agent, "list,watch,update,patch,delete", Requests, "-"),

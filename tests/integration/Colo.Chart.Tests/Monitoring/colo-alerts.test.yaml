@@ -334,3 +334,53 @@ tests:
       - expr: count_over_time(ALERTS{alertname="ColoOperatorDown"}[15m])
         eval_time: 15m
         exp_samples: []
+
+  - name: ColoVmDown fires alone for a VM that does not run
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_ready{namespace="vms",vm="erp"}'
+        values: '1 0x10'
+      - series: 'colo_vm_protected{namespace="vms",vm="erp"}'
+        values: '1 0x10'
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"ColoVm.*",alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVmDown",alertstate="firing",namespace="vms",severity="critical",vm="erp"}'
+            value: 1
+  - name: ColoVmDown does not fire for a restart
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_ready{namespace="vms",vm="erp"}'
+        values: '1 0 1x10'
+      - series: 'colo_vm_protected{namespace="vms",vm="erp"}'
+        values: '1 0x10'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVmDown",alertstate="firing"}[10m])
+        eval_time: 10m
+        exp_samples: []
+
+  - name: ColoVmNotProtected fires for a VM that runs unprotected
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_ready{namespace="vms",vm="erp"}'
+        values: '1x11'
+      - series: 'colo_vm_protected{namespace="vms",vm="erp"}'
+        values: '1 0x10'
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"ColoVm.*",alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoVmNotProtected",alertstate="firing",namespace="vms",severity="warning",vm="erp"}'
+            value: 1
+  - name: ColoVmNotProtected does not fire while a new secondary starts
+    interval: 1m
+    input_series:
+      - series: 'colo_vm_ready{namespace="vms",vm="erp"}'
+        values: '1x11'
+      - series: 'colo_vm_protected{namespace="vms",vm="erp"}'
+        values: '1 0 0 0 1x8'
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVmNotProtected",alertstate="firing"}[10m])
+        eval_time: 10m
+        exp_samples: []

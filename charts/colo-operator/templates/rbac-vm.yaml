@@ -1,0 +1,56 @@
+{{- if and .Values.rbac.create .Values.vm.enabled }}
+{{- $name := printf "%s-vms" (include "colo-operator.fullname" .) }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [colo.dev]
+    resources: [protectedvirtualmachines]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [colo.dev]
+    resources: [protectedvirtualmachines/status]
+    verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+---
+# The pods of all VMs are in this namespace, because they need paths and devices of their nodes.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+rules:
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "colo-operator.operatorServiceAccount" . }}
+    namespace: {{ .Release.Namespace }}
+{{- end }}
