@@ -19,9 +19,13 @@ public static class KeeperMessage
     public static async Task<T> ReceiveAsync<T>(Socket socket, MessageParser<T> parser, CancellationToken token)
         where T : IMessage<T>
     {
-        await using NetworkStream stream = new(socket);
         byte[] buffer = new byte[MaxBytes];
-        int length = await stream.ReadAtLeastAsync(buffer, MaxBytes, throwOnEndOfStream: false, token);
+        int length = 0;
+        while (length < MaxBytes && await socket.ReceiveAsync(buffer.AsMemory(length), token) is > 0 and var read)
+        {
+            length += read;
+        }
+
         return length is > 0 and < MaxBytes
             ? parser.ParseFrom(buffer, 0, length)
             : throw new IOException($"a message must have 1 to {MaxBytes - 1} bytes");
