@@ -36,13 +36,16 @@ export CONFIGURATION TESTS FILTER JOBS SCENARIO FROM
 export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
-.PHONY: help deps build run test verify faults bench format fuzz simulate powercut chaos memory upgrade kubevirt scale images manifests crds e2e clean
+.PHONY: help deps build run run-vm vm test verify faults bench format fuzz simulate powercut chaos memory upgrade kubevirt scale images manifests crds e2e clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 run: ## Demo: a disk loses its node, fails over and is verified
 	@eng/demo.sh
+
+run-vm: ## Demo: a VM loses its node, and a TCP connection continues
+	@ROUNDS=1 eng/demo-vm.sh
 
 build: ## Build everything; needs only the .NET SDK
 	@eng/build.sh
@@ -53,10 +56,15 @@ deps: ## Install the Debian packages that tests need (root or sudo)
 test: deps build ## Run the unit, integration and simulation tests
 	@eng/test.sh
 
-verify: faults e2e upgrade kubevirt memory simulate powercut fuzz chaos ## All long runs except scale and bench (root)
+verify: faults vm e2e upgrade kubevirt memory simulate powercut fuzz chaos ## All long runs except scale and bench (root)
 
 faults: deps build ## Short runs of the simulator, power cuts, fuzzing and chaos
 	@TESTS=faults JOBS=3 eng/test.sh
+
+vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints
+	@ROUNDS=10 eng/demo-vm.sh
+	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net10.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
+		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
 
 e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh

@@ -48,6 +48,9 @@ etcd-server         etcd
 faketime            faketime
 xfsprogs            mkfs.xfs
 socat               socat
+binutils            as
+syslinux            syslinux
+mtools              mformat
 LIST
 }
 

@@ -25,7 +25,7 @@ select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Control,EndToEnd,CsiNode,Fuse}.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done
@@ -100,10 +100,11 @@ main() {
   mkdir -p "$results"
   local names name passed=0 failed=0 skipped=0 p f s running=0 repeats_end
   mapfile -t names < <(select_projects)
-  # On a new machine these install Kubernetes and compile an API server. That time must not count against a project's limit.
+  # On a new machine these install Kubernetes and QEMU, and compile an API server. That time must not count against a project's limit.
   if [[ ${TESTS:-} != unit ]]; then
     eng/kube.sh >/dev/null
     eng/crdserver/build.sh >/dev/null
+    eng/qemu.sh >/dev/null
   fi
   # A run of selected tests does not precompile, which would take longer than it saves.
   [[ ${TESTS:-faults}$filter != faults ]] || eng/precompile.sh || echo "precompiling failed, so the tests will take longer"

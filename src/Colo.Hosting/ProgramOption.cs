@@ -90,6 +90,11 @@ internal sealed class ProgramOption
             return (isNumber ? number : null, $"a number from {least} to {most}");
         }
 
+        if (Type == typeof(long))
+        {
+            return (long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null, "a number");
+        }
+
         if (Type == typeof(TimeSpan))
         {
             Duration least = Bound(attribute.Least), most = Bound(attribute.Most);

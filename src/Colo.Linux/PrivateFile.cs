@@ -46,6 +46,40 @@ public static class PrivateFile
         File.Move(beside, path, overwrite: true);
     }
 
+    /// <summary>Opens a file in a directory to which a less trusted process can write. Null if it is missing, a link or a pipe.</summary>
+    public static SafeFileHandle? TryOpenRegular(string path)
+    {
+        int fd = Libc.Open(path, Constants.O_RDWR | Constants.O_NOFOLLOW | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
+        SafeFileHandle? file = fd >= 0 ? new(fd, ownsHandle: true) : null;
+        try
+        {
+            _ = file is null ? 0 : RandomAccess.GetLength(file);
+            return file;
+        }
+        catch (NotSupportedException)
+        {
+            file!.Dispose();
+            return null;
+        }
+    }
+
+    /// <summary>Atomically makes the path a hard link to an existing file or socket. False if that fails.</summary>
+    public static bool TryLink(string existing, string path)
+    {
+        string beside = path + ".new";
+        _ = Libc.Unlink(beside);
+        if (Libc.Link(existing, beside) < 0)
+        {
+            return false;
+        }
+
+        File.Move(beside, path, overwrite: true);
+
+        // A rename does nothing if both names are links to the same file.
+        _ = Libc.Unlink(beside);
+        return true;
+    }
+
     private static IOException Failed(string path, string what, int errno) =>
         new($"{path}: {what} ({Marshal.GetPInvokeErrorMessage(errno)})", errno);
 }

@@ -43,7 +43,7 @@ internal static class AgentCommands
 
             layout.Create();
             layout.CreateNode(process.Node, state.Pools);
-            process.Start(AgentBinary.Find(), state);
+            process.Start(ProgramPath.Agent(), state);
             await process.WaitUntilAnsweringAsync(token);
             Console.WriteLine($"the agent of {process.Node} answers (pid {process.Pid})");
             return ExitCode.Ok;
@@ -98,7 +98,7 @@ internal static class AgentCommands
         return command;
     }
 
-    private static (LocalLayout Layout, LocalState State, AgentProcess Process) Find(ParseResult parsed, string node)
+    public static (LocalLayout Layout, LocalState State, AgentProcess Process) Find(ParseResult parsed, string node)
     {
         LocalLayout layout = parsed.Layout();
         LocalState state = LocalState.LoadRequired(layout);

@@ -97,7 +97,7 @@ internal static class ColoctlCommand
     {
         Command local = new("local",
             """
-            Run replicated volumes on one machine, without Kubernetes.
+            Run replicated volumes and VMs on one machine, without Kubernetes.
 
             Exit codes: 0 success, 1 failed or refused, 2 invalid command line or
             manifest, 3 timed out, 4 not running, 5 verify repaired differences.
@@ -117,6 +117,7 @@ internal static class ColoctlCommand
             AgentCommands.Logs(),
             AgentCommands.Control(),
             DownCommand.Create(),
+            VmCommands.Create(),
         };
         local.Options.Add(CommonOptions.Dir);
         return local;

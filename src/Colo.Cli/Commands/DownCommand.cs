@@ -8,7 +8,8 @@ internal static class DownCommand
     public static Command Create()
     {
         Option<bool> keep = new("--keep-data") { Description = "Stop the processes only. `up` brings the same volumes back" };
-        Command command = new("down", "Stop the control loop and the agents, and remove the volumes") { keep };
+        Command command =
+            new("down", "Stop the control loop and the agents, power off the VMs, and remove the volumes") { keep };
         command.SetAction((parsed, token) => RunAsync(parsed.Layout(), parsed.GetValue(keep), token));
         return command;
     }
@@ -23,6 +24,7 @@ internal static class DownCommand
 
         using IDisposable held = await InstallationLock.TakeAsync(layout, token);
         await new BackgroundProcess(layout.ControlPid, layout.ControlLog).StopAsync(TimeSpan.FromSeconds(10), token);
+        await Task.WhenAll(VmProcesses.Find(layout, state.Nodes, state.Vms).ToList().Select(vm => vm.RemoveAsync(token)));
         await Task.WhenAll(state.Agents.Select(a => new AgentProcess(layout, a).StopAsync(token)));
         if (keep)
         {

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Colo.Cli.Local;
+using Colo.Cli.Status;
 using Colo.Contracts;
 using Colo.Contracts.Yaml;
 using Colo.Control;
@@ -12,15 +13,15 @@ internal static class UpCommand
     {
         Option<string[]> files = new("--file", "-f")
         {
-            Description = "Manifest of one or several ReplicatedVolumes, or a directory of them. Can be repeated",
+            Description = "Manifest of ReplicatedVolumes and ProtectedVirtualMachines, or a directory of them. Can be repeated",
             HelpName = "volume.yaml",
             AllowMultipleArgumentsPerToken = false,
         };
         Option<bool> foreground =
             new("--foreground") { Description = "Run the control loop here until Ctrl-C, then stop the agents (data is kept)" };
         Option<bool> restart = new("--restart-agents") { Description = "Restart agents that exit" };
-        Option<Duration> timeout = CommonOptions.Timeout("How long to wait until every volume is Protected", 60);
-        Command command = new("up", "Start two agents and a control loop, and bring the volumes of the manifests up")
+        Option<Duration> timeout = CommonOptions.Timeout("How long to wait until every volume and VM is Protected", 60);
+        Command command = new("up", "Start two agents and a control loop, and bring up what the manifests describe")
         {
             files, foreground, restart, timeout,
         };
@@ -33,8 +34,9 @@ internal static class UpCommand
     private static async Task<int> RunAsync(
         LocalLayout layout, string[] files, bool foreground, bool restart, TimeSpan timeout, CancellationToken token)
     {
-        List<ReplicatedVolume> manifests = ReadManifests(files);
-        string binary = AgentBinary.Find();
+        Manifests manifests = ReadManifests(files);
+        string binary = ProgramPath.Agent();
+        _ = manifests.Vms.Count > 0 ? ProgramPath.VmKeeper() : null;
 
         // Reject an invalid manifest before anything is created.
         LocalState state = Merge(layout, LocalState.Load(layout), manifests, restart);
@@ -82,16 +84,26 @@ internal static class UpCommand
                 + $"coloctl local status --dir {layout.Root}");
         }
 
-        Announce(ready);
+        Announce([.. ready.Where(r => !state.Vms.Any(vm => vm.Manifest.Spec.Disks.Any(d => d.Volume == r.Volume.Metadata.Name)))]);
         string[] refusals =
         [
             .. from report in ready
-               where manifests.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
+               where manifests.Volumes.Any(v => v.Metadata.Name == report.Volume.Metadata.Name)
                let refusal = Unapplied(report.Volume.Status!, UnappliedSpec.CannotGrow)
                where refusal is not null
                select $"{report.Volume.Metadata.Name}: {refusal.Message}",
         ];
-        return refusals.Length == 0 ? ExitCode.Ok : throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, refusals));
+        if (refusals.Length > 0)
+        {
+            throw new CommandException(ExitCode.Failed, string.Join(Environment.NewLine, refusals));
+        }
+
+        if (state.Vms.Count > 0)
+        {
+            Console.Write(VmStatusView.Of(await VmCommands.WaitAsync(layout, null, VmCommands.IsAsSpecified, timeout, token)));
+        }
+
+        return ExitCode.Ok;
     }
 
     public static void StartLoop(BackgroundProcess loop, LocalLayout layout) =>
@@ -137,9 +149,9 @@ internal static class UpCommand
         }
     }
 
-    private static List<ReplicatedVolume> ReadManifests(string[] files)
+    private static Manifests ReadManifests(string[] files)
     {
-        List<ReplicatedVolume> volumes = [];
+        Manifests all = new([], []);
         foreach (string path in files)
         {
             string[] each = Directory.Exists(path)
@@ -150,7 +162,8 @@ internal static class UpCommand
             {
                 try
                 {
-                    volumes.AddRange(VolumeManifest.ReadFile(file));
+                    Manifests read = VolumeManifest.ParseWithVms(File.ReadAllText(file), file);
+                    all = new([.. all.Volumes, .. read.Volumes], [.. all.Vms, .. read.Vms]);
                 }
                 catch (Exception e) when (e is ManifestException)
                 {
@@ -163,12 +176,12 @@ internal static class UpCommand
             }
         }
 
-        return volumes;
+        return all;
     }
 
-    private static LocalState Merge(LocalLayout layout, LocalState? known, List<ReplicatedVolume> manifests, bool restart)
+    private static LocalState Merge(LocalLayout layout, LocalState? known, Manifests manifests, bool restart)
     {
-        if (known is null && manifests.Count == 0)
+        if (known is null && manifests is { Volumes: [], Vms: [] })
         {
             throw new CommandException(ExitCode.Usage, "nothing is set up here yet: give a manifest with -f volume.yaml");
         }
@@ -176,7 +189,7 @@ internal static class UpCommand
         HashSet<int> taken = [];
         IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];
-        foreach (ReplicatedVolume volume in manifests)
+        foreach (ReplicatedVolume volume in manifests.Volumes)
         {
             Check(volume);
             int at = volumes.FindIndex(v => v.Name == volume.Metadata.Name);
@@ -208,7 +221,33 @@ internal static class UpCommand
             throw new CommandException(ExitCode.Usage, $"two manifests are named '{twice.Key}'");
         }
 
-        return new LocalState(agents, volumes, restart || known is { RestartAgents: true });
+        return new LocalState(agents, volumes, restart || known is { RestartAgents: true })
+        {
+            Vms = MergeVms([.. known?.Vms ?? []], manifests.Vms, volumes),
+        };
+    }
+
+    private static List<LocalVm> MergeVms(List<LocalVm> vms, IEnumerable<ProtectedVirtualMachine> manifests, List<LocalVolume> volumes)
+    {
+        foreach (ProtectedVirtualMachine vm in manifests)
+        {
+            LocalVm? old = vms.Find(known => known.Name == vm.Metadata.Name);
+            vms.RemoveAll(known => known == old);
+            string? fault =
+                VmRules.Changes.FirstOrDefault(rule => old is not null && !rule.Holds(old.Manifest.Spec, vm.Spec)) is { } broken
+                    ? $"spec.{broken.Path} {broken.Message}"
+                : vm.Spec.Networks.Any(network => network.Bridge is null) ? "spec.networks: without Kubernetes, each network needs a bridge"
+                : vm.Spec.Disks.FirstOrDefault(disk => !volumes.Exists(volume => volume.Name == disk.Volume)) is { } missing
+                    ? $"the volume {missing.Volume} does not exist. Add its manifest"
+                : vms.Find(other => other.Manifest.Spec.Disks.Any(a => vm.Spec.Disks.Any(b => a.Volume == b.Volume))) is { } user
+                    ? $"one of its volumes belongs to the VM {user.Name}"
+                : null;
+            vms.Add(fault is null
+                ? new(old?.Uid ?? Guid.NewGuid().ToString("D"), vm)
+                : throw new CommandException(ExitCode.Usage, $"{vm.Metadata.Name}: {fault}"));
+        }
+
+        return vms;
     }
 
     private static long GrownBytes(LocalLayout layout, LocalVolume volume) =>

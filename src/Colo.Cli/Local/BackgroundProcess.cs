@@ -100,6 +100,17 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         return true;
     }
 
+    /// <summary>Kills these processes and their children in one step.</summary>
+    public static void KillGroups(IEnumerable<int> pids)
+    {
+        // A process that has just started may not lead its group yet.
+        if (pids.SelectMany(pid => new[] { $"-{pid}", $"{pid}" }).ToArray() is [_, ..] targets)
+        {
+            using Process kill = Process.Start(new ProcessStartInfo("kill", ["-KILL", "--", .. targets]) { RedirectStandardError = true })!;
+            kill.WaitForExit();
+        }
+    }
+
     public string LogTail(int lines)
     {
         try

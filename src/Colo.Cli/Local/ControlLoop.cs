@@ -3,7 +3,7 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// The local control plane: one loop per volume, the request server, and the optional restart of agents. It may be killed at any time,
+/// The local control plane: one loop per volume and VM, the request server, and the optional restart of agents. It may be killed at any time,
 /// because its state is in state.json, the records and the agents.
 /// </summary>
 public sealed class ControlLoop : IDisposable
@@ -16,6 +16,7 @@ public sealed class ControlLoop : IDisposable
     private readonly Dictionary<string, AgentConnection> agents;
     private readonly PolledAgents polled;
     private readonly Dictionary<string, VolumeLoop> loops = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, VmLoop> vmLoops = new(StringComparer.Ordinal);
     private readonly List<Task> running = [];
     private readonly Lock stateLock = new();
     private LocalState state;
@@ -74,13 +75,22 @@ public sealed class ControlLoop : IDisposable
             loops.Add(volume.Name, loop);
             running.Add(loop.RunAsync(token));
         }
+
+        foreach (LocalVm vm in state.Vms)
+        {
+            vmLoops.Add(vm.Name, new(layout, state, vm, loops, polled, log));
+            running.Add(vmLoops[vm.Name].RunAsync(token));
+        }
     }
 
-    private void Save(string name, Func<LocalVolume, LocalVolume> change)
+    private void Save(string name, Func<LocalVolume, LocalVolume> change) =>
+        Save(known => known with { Volumes = [.. known.Volumes.Select(v => v.Name == name ? change(v) : v)] });
+
+    private void Save(Func<LocalState, LocalState> change)
     {
         lock (stateLock)
         {
-            LocalState next = state with { Volumes = [.. state.Volumes.Select(v => v.Name == name ? change(v) : v)] };
+            LocalState next = change(state);
             next.Save(layout);
             state = next;
         }
@@ -88,13 +98,18 @@ public sealed class ControlLoop : IDisposable
 
     private async Task<ControlReply> AnswerAsync(ControlRequest request, CancellationToken token)
     {
+        if (request.Verb.StartsWith("vm-", StringComparison.Ordinal))
+        {
+            return AnswerForVm(request);
+        }
+
         if (request.Verb == "status")
         {
             IEnumerable<VolumeLoop> selected = request.Volume is null ? loops.Values : loops.Values.Where(d => d.Name == request.Volume);
             return new ControlReply(true, "") { Volumes = [.. selected.Select(d => new VolumeReport(d.Latest, d.Events.Latest))] };
         }
 
-        if (Find(request.Volume, out string fault) is not { } loop)
+        if (Find(loops, "volume", request.Volume, out string fault) is not { } loop)
         {
             return new ControlReply(false, fault);
         }
@@ -116,13 +131,39 @@ public sealed class ControlLoop : IDisposable
             : new ControlReply(outcome.Done, outcome.Message) { Volumes = [new VolumeReport(loop.Latest, loop.Events.Latest)] };
     }
 
-    private VolumeLoop? Find(string? name, out string fault)
+    private ControlReply AnswerForVm(ControlRequest request)
     {
-        string known = string.Join(", ", loops.Keys);
-        fault = name is null ? $"which volume? There are: {known}" : $"no volume '{name}'. There are: {known}";
+        if (request is { Verb: "vm-status", Volume: null })
+        {
+            return new(true, "") { Vms = [.. vmLoops.Values.Select(each => each.Latest)] };
+        }
+
+        if (Find(vmLoops, "VM", request.Volume, out string fault) is not { } loop)
+        {
+            return new(false, fault);
+        }
+
+        if (request.VmRequest is { } wanted)
+        {
+            loop.Request(wanted);
+        }
+        else if (request.Verb == "vm-stop")
+        {
+            Save(known => known with { Vms = [.. known.Vms.Select(vm => vm.Uid == loop.Latest.Metadata.Uid ? vm.Stopped() : vm)] });
+            loop.Stop();
+        }
+
+        return new(true, "") { Vms = [loop.Latest] };
+    }
+
+    private static T? Find<T>(Dictionary<string, T> all, string kind, string? name, out string fault)
+        where T : class
+    {
+        string known = all.Count == 0 ? "none" : string.Join(", ", all.Keys);
+        fault = name is null ? $"which {kind}? There are: {known}" : $"no {kind} '{name}'. There are: {known}";
         return name is null
-            ? loops.Count == 1 ? loops.Values.Single() : null
-            : loops.GetValueOrDefault(name);
+            ? all.Count == 1 ? all.Values.Single() : null
+            : all.GetValueOrDefault(name);
     }
 
     private async Task KeepAgentsAsync(CancellationToken token)
@@ -144,7 +185,7 @@ public sealed class ControlLoop : IDisposable
             if (process.Pid is null)
             {
                 log.TryWriteLine($"{time.GetUtcNow():O} the agent of {process.Node} has exited. Restarting it");
-                process.Start(AgentBinary.Find(), state);
+                process.Start(ProgramPath.Agent(), state);
             }
         }
         catch (IOException e)

@@ -6,8 +6,8 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>A request to the control loop's unix socket. Request and reply are one line of JSON each.</summary>
-/// <param name="Verb">status, checkpoint, failover, switchover, resync or verify.</param>
-/// <param name="Volume">The volume's name. Null means all volumes for status, and otherwise the only one.</param>
+/// <param name="Verb">status, checkpoint, failover, switchover, resync or verify. For VMs: vm-status, vm-find, vm-request or vm-stop.</param>
+/// <param name="Volume">The name of the volume or VM. Null means all for a status, and otherwise the only one.</param>
 public sealed record ControlRequest(string Verb, string? Volume = null)
 {
     public string? To { get; init; }
@@ -16,11 +16,15 @@ public sealed record ControlRequest(string Verb, string? Volume = null)
 
     /// <summary>The control loop fills in the term.</summary>
     public FailoverRequest? Failover { get; init; }
+
+    public VmRequest? VmRequest { get; init; }
 }
 
 public sealed record ControlReply(bool Done, string Message)
 {
     public IReadOnlyList<VolumeReport> Volumes { get; init; } = [];
+
+    public IReadOnlyList<ProtectedVirtualMachine> Vms { get; init; } = [];
 }
 
 public sealed record VolumeReport(ReplicatedVolume Volume, IReadOnlyList<LoggedEvent> Events);

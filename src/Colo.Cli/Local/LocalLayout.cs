@@ -58,6 +58,13 @@ public sealed class LocalLayout
 
     public string AgentLog(string node) => Path.Combine(Node(node), "agent.log");
 
+    /// <summary>The log of all keepers of the node.</summary>
+    public string VmLog(string node) => Path.Combine(Node(node), "vms.log");
+
+    public string VmInstances(string node, string vmUid) => Path.Combine(Node(node), "vms", vmUid);
+
+    public string VmRecord(string vmUid) => Path.Combine(Records, vmUid + ".vm");
+
     public string Sockets(string node) => Path.Combine(Run, node);
 
     public string AgentSocket(string node) => Path.Combine(Sockets(node), "grpc.sock");

@@ -29,6 +29,8 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
 {
     public static IReadOnlyList<string> NodeNames { get; } = ["node-a", "node-b"];
 
+    public IReadOnlyList<LocalVm> Vms { get; init; } = [];
+
     public IEnumerable<string> Nodes => Agents.Select(a => a.Node);
 
     public IEnumerable<string> Pools => Volumes.Select(v => v.Manifest.Spec.StoragePool).Append("default").Distinct(StringComparer.Ordinal);
@@ -67,20 +69,23 @@ public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<
         Load(layout) ?? throw new CommandException(
             ExitCode.NotRunning, $"nothing is set up in {layout.Root}. Run `coloctl local up -f volume.yaml`");
 
-    public void Save(LocalLayout layout)
+    public void Save(LocalLayout layout) => SaveJson(layout.State, this);
+
+    public static void SaveJson<T>(string path, T value)
     {
-        string temporary = layout.State + ".new";
+        string temporary = path + ".new";
         using SafeFileHandle file = PrivateFile.Create(temporary);
-        RandomAccess.Write(file, Encoding.UTF8.GetBytes(VolumeDocument.ToJson(this) + "\n"), 0);
+        RandomAccess.Write(file, Encoding.UTF8.GetBytes(VolumeDocument.ToJson(value) + "\n"), 0);
         FileSync.Flush(file, temporary);
-        File.Move(temporary, layout.State, overwrite: true);
+        File.Move(temporary, path, overwrite: true);
 
         // The rename also changed this inode, so flushing the file persists the rename. Records do the same.
-        FileSync.Flush(file, layout.State);
+        FileSync.Flush(file, path);
     }
 
     /// <summary>These names become parts of paths, some of which `down` deletes recursively.</summary>
     private string? InvalidName() => Nodes.Concat(Pools).Concat(Volumes.SelectMany(v => new[] { v.Name, v.Uid }))
+        .Concat(Vms.Select(vm => vm.Uid))
         .Select(name => name ?? "")
         .FirstOrDefault(name => name is "" or "." or ".." || name.Any(c => c == '/' || char.IsControl(c)));
 }

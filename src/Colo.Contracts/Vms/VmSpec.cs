@@ -91,7 +91,7 @@ public sealed record ProtectionSpec
     public bool Suspended { get; init; }
 
     /// <summary>Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once.</summary>
-    [Bounds(Min = "50ms", Max = "1m")]
+    [Bounds(Min = "10ms", Max = "1m")]
     public Duration CheckpointInterval { get; init; } = Duration.FromSeconds(1);
 
     /// <summary>

@@ -35,7 +35,7 @@ internal sealed class GuestEndpoint
             Open = OpenAsync,
             Disconnected = _ => disconnected?.Invoke(),
         };
-        trigger = new($"{volume.Uid}/trigger", new DiskShape { LengthBytes = TriggerDevice.ImageBytes }) { Open = OpenTriggerAsync };
+        trigger = new($"{volume.Uid}/trigger", new DiskShape { LengthBytes = TriggerImage.Bytes }) { Open = OpenTriggerAsync };
     }
 
     public GuestVolume Volume { get; }

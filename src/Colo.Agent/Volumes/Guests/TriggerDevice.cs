@@ -1,5 +1,5 @@
-using System.Buffers.Binary;
 using Colo.Blocks;
+using Colo.Contracts;
 using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
@@ -10,14 +10,9 @@ namespace Colo.Agent.Volumes;
 /// </summary>
 internal sealed class TriggerDevice(Follower follower) : IClientDevice
 {
-    public const int ImageBytes = 64 << 10;
+    private readonly byte[] image = TriggerImage.Create();
 
-    /// <summary>The L1 table follows the header directly.</summary>
-    private const int HeaderBytes = 48;
-
-    private readonly byte[] image = NewImage();
-
-    public long LengthBytes => ImageBytes;
+    public long LengthBytes => TriggerImage.Bytes;
 
     public DeviceCapabilities Capabilities { get; } = new();
 
@@ -56,23 +51,7 @@ internal sealed class TriggerDevice(Follower follower) : IClientDevice
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
     private async ValueTask<BlockStatus> WrittenAsync(BlockRange range) =>
-        range.Offset > HeaderBytes || range.End <= HeaderBytes ? Health
+        range.Offset > TriggerImage.TableOffset || range.End <= TriggerImage.TableOffset ? Health
         : await follower.TriggerAsync() ? BlockStatus.Ok
         : BlockStatus.IoError;
-
-    /// <summary>The header of QEMU's block/qcow.c. One L2 table covers the whole disk, so the L1 table has one entry.</summary>
-    private static byte[] NewImage()
-    {
-        const int Version = 1, DiskBytes = 1 << 20, ClusterBits = 12, L2Bits = 9;
-        byte[] bytes = new byte[ImageBytes];
-        Span<byte> header = bytes.AsSpan(0, HeaderBytes);
-        ReadOnlySpan<byte> magic = [(byte)'Q', (byte)'F', (byte)'I', 0xfb];
-        magic.CopyTo(header);
-        BinaryPrimitives.WriteInt32BigEndian(header[4..], Version);
-        BinaryPrimitives.WriteInt64BigEndian(header[24..], DiskBytes);
-        header[32] = ClusterBits;
-        header[33] = L2Bits;
-        BinaryPrimitives.WriteInt64BigEndian(header[40..], HeaderBytes);
-        return bytes;
-    }
 }

@@ -1,0 +1,145 @@
+#!/usr/bin/env bash
+# The demo of a protected VM (`make run-vm`). A client holds a TCP connection to a Linux guest and stores records on its disk. The node of
+# the VM is killed, the connection continues, and the VM protects itself again. Everything runs in a network namespace of its own.
+#
+#   ROUNDS=N     number of nodes that are killed, the primary's and the secondary's in turn (default 1)
+#   TMPDIR=DIR   parent of its working directory (default /var/tmp)
+#
+# The exit status is 0 if every check passed. Otherwise it is 1, and the last line names the check.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+PATH=$PATH:/usr/sbin:/sbin
+
+if [[ ${1:-} != --inside ]]; then
+  eng/deps.sh
+  COLO_QEMU=$(eng/qemu.sh)
+  for project in Colo.Agent Colo.VmKeeper Colo.Cli; do
+    echo "Building $project"
+    output=$(dotnet build "src/$project" -c "${CONFIGURATION:-Release}" -v quiet -nologo 2>&1) || { echo "$output" >&2; exit 1; }
+  done
+  # All processes of the demo end with the first one of their PID namespace.
+  namespaces=(--net --pid --mount-proc --kill-child)
+  [[ $(id -u) == 0 ]] || namespaces+=(--map-root-user)
+  COLO_QEMU=$COLO_QEMU exec unshare "${namespaces[@]}" eng/demo-vm.sh --inside
+fi
+
+# Some machines have a /dev/kvm that cannot run a guest.
+export COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
+work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
+readonly work rounds=${ROUNDS:-1} guest=10.77.0.10
+current=Start records=0 table=()
+
+local_() { "src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl" local "$@" --dir "$work/state"; }
+vm() { local_ vm status -o json | jq -r ".status.$1"; }
+uri_of() { local_ status "$1" -o json | jq -r .status.endpoint.uri; }
+now_ms() { local t=${EPOCHREALTIME/[.,]/}; echo $((t / 1000)); }
+fail() { current="$current: $*"; exit 1; }
+
+# step TITLE begins a step, and done_ RESULT ends it.
+step() { current=$1 started=$(now_ms); printf '\n\033[1m%s\033[0m\n' "$1"; }
+done_() { table+=("$(printf '%-60s ok %7d ms' "$current" $(($(now_ms) - started)))"); printf '  ok: %s\n' "$1"; }
+
+clean_up() {
+  local status=$?
+  printf '\n'
+  printf '  %s\n' "${table[@]}"
+  if ((status == 0)); then
+    local_ down >/dev/null && rm -rf "$work" && echo "The demo passed."
+  else
+    tail -n 15 "$work/state/control.log" 2>/dev/null | cut -c1-220 || true
+    local_ down --keep-data >/dev/null 2>&1 || true
+    printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "$current" >&2
+    exit 1
+  fi
+}
+
+# Sends a line on the one connection, and puts the reply into $answer.
+ask() { echo "$*" >&3 && read -r -t 120 answer <&3 || fail "the connection has died"; }
+
+# Stores records while the command succeeds. $longest is the longest wait for an answer.
+store_while() {
+  local start
+  longest=0
+  while "$@"; do
+    start=$(now_ms)
+    ask records $((records + 1))
+    [[ $answer == "records $((records + 1))" ]] || fail "the guest answered '$answer'"
+    records=$((records + 1)) longest=$(($(now_ms) - start > longest ? $(now_ms) - start : longest))
+  done
+}
+fewer_than() { ((records < $1)); }
+runs() { kill -0 "$1" 2>/dev/null; }
+
+# Runs a command in the background while the client stores records.
+under_load() {
+  "$@" &
+  store_while runs $!
+  wait $! || fail "$1 failed"
+}
+
+wait_until() {
+  local end=$((SECONDS + 180))
+  until [[ $(vm "$1") == true ]]; do ((SECONDS < end)) && sleep 1 || return 1; done
+}
+
+trap clean_up EXIT
+trap 'fail interrupted' INT TERM
+ip link set lo up
+ip link add lan address 02:00:00:00:00:01 up type bridge
+ip address add 10.77.0.1/24 dev lan
+
+step "Start two nodes, and fill two volumes with a Linux guest"
+eng/vm-guest/make.sh "$work"
+for disk in boot data; do
+  echo "--- {apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: $disk}, spec: {size: 32Mi, buffer: {sizeLimit: 64Mi}}}"
+done >"$work/volumes.yaml"
+local_ up -f "$work/volumes.yaml" >/dev/null
+for disk in boot data; do qemu-img convert -n -f raw -O raw "$work/$disk.img" "$(uri_of "$disk")"; done
+done_ "both volumes are Protected"
+
+step "Boot the VM, and start its secondary"
+cat >"$work/vm.yaml" <<'YAML'
+apiVersion: colo.dev/v1alpha1
+kind: ProtectedVirtualMachine
+metadata: {name: demo}
+spec:
+  memory: 128Mi
+  disks: [{name: boot, volume: boot}, {name: data, volume: data}]
+  networks: [{name: lan, bridge: lan}]
+  protection: {mode: Lockstep}
+YAML
+local_ vm up -f "$work/vm.yaml" --timeout 3m
+done_ "two QEMUs run in lockstep"
+
+step "Open a TCP connection, and store records"
+until { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; do (($(now_ms) - started < 300000)) && sleep 0.5 || fail "the guest does not answer"; done
+ask boot
+boot=$answer
+store_while fewer_than 50
+done_ "$records records, each answered after an fsync in the guest"
+
+for ((round = 1; round <= rounds; round++)); do
+  role=$( ((round % 2)) && echo primary || echo secondary)
+  node=$(vm "record.$role.node")
+  step "Kill $node, which runs the $role VM"
+  under_load local_ vm kill-node "$node"
+  pause=$longest
+  store_while fewer_than $((records + 20))
+  ask boot
+  [[ $answer == "$boot" ]] || fail "the guest has booted again"
+  done_ "the same connection continues after a pause of $((pause > longest ? pause : longest)) ms. $(vm message)"
+
+  step "Bring $node back, and protect the VM again"
+  local_ start-agent "$node" >/dev/null
+  under_load wait_until 'phase == "Protected"'
+  store_while fewer_than $((records + 20))
+  done_ "$(vm message)"
+done
+
+step "Shut the guest down, and check its disk"
+local_ vm status
+local_ vm down --timeout 50s
+qemu-img convert -f raw -O raw "$(uri_of data)" "$work/after.img"
+e2fsck -fn "$work/after.img" >"$work/e2fsck.out" 2>&1 || fail "e2fsck found errors (see $work/e2fsck.out)"
+cmp -s <(debugfs -R 'cat /records' "$work/after.img" 2>/dev/null) <(seq -f 'records %.0f' "$records") || fail "records are missing or repeated"
+done_ "e2fsck is clean, and each of the $records answered records is on the disk once"

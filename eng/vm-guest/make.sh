@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Builds the Linux guest of `make run-vm` and of the tests from the machine's Debian kernel and BusyBox. It needs 128 MiB of memory.
+#
+#   eng/vm-guest/make.sh DIR    writes DIR/boot.img (the first disk) and DIR/data.img (the second disk, ext4), 32 MiB each
+#
+# GUEST_ADDRESS is the address on its first network (default 10.77.0.10/24). The file `serve` describes its protocol.
+set -euo pipefail
+PATH=$PATH:/usr/sbin:/sbin
+readonly source=${0%/*} target=${1:?usage: eng/vm-guest/make.sh DIR}
+kernel=$(printf '%s\n' /boot/vmlinuz-*-cloud-* | sort -V | head -n 1)
+root=$(mktemp -d)
+trap 'rm -rf "$root"' EXIT
+
+mkdir -p "$target" "$root"/{bin,data,dev,modules,proc,sys}
+cp /bin/busybox "$root/bin"
+install -m 755 "$source"/{init,serve} "$root"
+number=10
+for module in $(modprobe --set-version "${kernel#/boot/vmlinuz-}" --show-depends --all virtio_pci virtio_blk virtio_net ext4 button evdev |
+  awk '$1 == "insmod" && !seen[$2]++ { print $2 }'); do
+  cp "$module" "$root/modules/$((number++))-${module##*/}"
+done
+
+rm -f "$target"/{boot,data}.img
+mformat -C -T 65536 -h 16 -s 32 -i "$target/boot.img"
+syslinux --install "$target/boot.img"
+mcopy -i "$target/boot.img" "$kernel" ::linux
+(cd "$root" && find . | cpio --quiet --create --format newc --owner 0:0) | mcopy -i "$target/boot.img" - ::initrd
+echo "DEFAULT linux initrd=initrd console=ttyS0 quiet panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24}" |
+  mcopy -i "$target/boot.img" - ::syslinux.cfg
+mke2fs -q -t ext4 "$target/data.img" 32M >/dev/null

@@ -1,0 +1,41 @@
+namespace Colo.Cli.Local;
+
+/// <summary>Finds the programs that `coloctl local` starts.</summary>
+public static class ProgramPath
+{
+    public static string Agent() => Find("colo-agent", "COLO_AGENT", "Colo.Agent");
+
+    public static string VmKeeper() => Find("colo-vm-keeper", "COLO_VM_KEEPER", "Colo.VmKeeper");
+
+    private static string Find(string name, string variable, string project)
+    {
+        if (Environment.GetEnvironmentVariable(variable) is { Length: > 0 } named)
+        {
+            return File.Exists(named)
+                ? Path.GetFullPath(named)
+                : throw new CommandException(ExitCode.Usage, $"{variable} names {named}, which does not exist");
+        }
+
+        string beside = Path.Combine(AppContext.BaseDirectory, name);
+        if (File.Exists(beside) && File.Exists(beside + ".dll"))
+        {
+            return beside;
+        }
+
+        return FromBuildOutput(name, project) ?? throw new CommandException(
+            ExitCode.Usage, $"{name} is neither next to coloctl nor built in this repository. Name it in {variable}");
+    }
+
+    /// <summary>Looks only in the project's own folder, because another user may have planted a program in a parent directory.</summary>
+    private static string? FromBuildOutput(string name, string project)
+    {
+        string own = Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory);
+        if (own.Split(Path.DirectorySeparatorChar) is not [.. var repository, "src", _, "bin", var configuration, var framework])
+        {
+            return null;
+        }
+
+        string bin = Path.Combine(string.Join(Path.DirectorySeparatorChar, repository), "src", project, "bin");
+        return new[] { configuration, "Release", "Debug" }.Select(c => Path.Combine(bin, c, framework, name)).FirstOrDefault(File.Exists);
+    }
+}

@@ -1,0 +1,131 @@
+using Colo.Contracts;
+using Colo.Control;
+
+namespace Colo.Cli.Local;
+
+/// <summary>Reconciles one local VM in a loop, with processes in place of pods.</summary>
+public sealed class VmLoop(
+    LocalLayout layout, LocalState state, LocalVm vm, IReadOnlyDictionary<string, VolumeLoop> volumes, IAgents agents, TextWriter log)
+    : IVmHost
+{
+    /// <summary>Nothing reports a process that has exited, or a change of a volume's status.</summary>
+    private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(500);
+
+    private readonly TimeProvider time = TimeProvider.System;
+    private readonly SemaphoreSlim wake = new(0);
+    private readonly VolumeEvents events = new(vm.Name, TimeProvider.System, log);
+    private volatile VmSpec spec = vm.Manifest.Spec;
+    private volatile VmStatus status = new() { Record = vm.LoadRecord(layout), Message = "not reconciled yet" };
+    private volatile VmRequest? request;
+
+    public ProtectedVirtualMachine Latest =>
+        vm.Manifest with { Metadata = vm.Manifest.Metadata with { Uid = vm.Uid }, Spec = spec, Status = status };
+
+    public string Image => "";
+
+    private IEnumerable<VmProcesses> Processes => VmProcesses.Find(layout, state.Nodes, [vm]);
+
+    public async Task RunAsync(CancellationToken token)
+    {
+        await using VmReconciler reconciler = new(agents, time, Wake);
+
+        // A failover begins with a change of a volume's record.
+        using FileSystemWatcher records = new(layout.Records) { NotifyFilter = NotifyFilters.LastWrite | NotifyFilters.FileName };
+        records.Changed += (_, _) => Wake();
+        records.Renamed += (_, _) => Wake();
+        records.EnableRaisingEvents = true;
+        while (true)
+        {
+            TimeSpan pause = LongestPause;
+            try
+            {
+                VmOutcome outcome = await reconciler.ReconcileAsync(Latest, request, this, token);
+                (status, pause) = (outcome.Status, outcome.Recheck < pause ? outcome.Recheck : pause);
+                outcome.Events.ToList().ForEach(events.Add);
+                Processes.ToList().ForEach(instance => instance.RestartKeeperIfExited());
+            }
+            catch (Exception e) when (e is IOException or CommandException)
+            {
+                events.Add(new("ReconcileFailed", e.Message, IsWarning: true));
+            }
+
+            await wake.WaitAsync(pause, token);
+        }
+    }
+
+    /// <summary>The status shows the result. A request does not survive the loop, but a failover that has begun does.</summary>
+    public void Request(VmRequest next)
+    {
+        request = next;
+        Wake();
+    }
+
+    public void Stop()
+    {
+        spec = spec with { Running = false };
+        Wake();
+    }
+
+    public ReplicatedVolume? FindVolume(string name)
+    {
+        if (volumes.GetValueOrDefault(name)?.Latest is not { } volume || volume.Metadata.Namespace != vm.Manifest.Metadata.Namespace)
+        {
+            return null;
+        }
+
+        // The volume's loop publishes its status only after the promotion, which waits for the VM.
+        return new VolumeRecordFile(layout.Records, volume.Metadata.Uid!) { DamagedCountsAsLost = true }.Read() is not { } record
+            ? volume
+            : volume with
+            {
+                Status = volume.Status! with
+                {
+                    CurrentPrimary = record.Primary,
+                    CurrentSecondary = record.Secondary,
+                    SecondaryState = record.SecondaryState,
+                    Phase = record.Term == volume.Status.Term ? volume.Status.Phase : VolumePhase.FailingOver,
+                    Conditions = record.Term == volume.Status.Term ? volume.Status.Conditions : [],
+                },
+            };
+    }
+
+    /// <summary>`up` rejects a second VM with the same volume.</summary>
+    public string? OtherUserOf(string volume) => null;
+
+    public bool AcceptsVms(string node) => true;
+
+    public IReadOnlyList<HostedInstance> Instances() =>
+    [
+        .. Processes.Select(p => p.HasEnded ? new HostedInstance(p.Token, HostedState.Ended, p.EndReason) : new(p.Token, HostedState.Present)),
+    ];
+
+    public Task StoreRecordAsync(VmStatus next, CancellationToken token)
+    {
+        LocalState.SaveJson(layout.VmRecord(vm.Uid), next.Record);
+        status = next;
+        return Task.CompletedTask;
+    }
+
+    public Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
+    {
+        new VmProcesses(layout, instance.Node, vm.Uid, instance.Token).Start();
+        return Task.CompletedTask;
+    }
+
+    public Task RemoveAsync(long instanceToken, CancellationToken token) =>
+        Task.WhenAll(Processes.Where(p => p.Token == instanceToken).Select(p => p.RemoveAsync(token)));
+
+    public Task RequestSwitchoverAsync(string volume, string node, CancellationToken token)
+    {
+        _ = volumes[volume].RequestAsync(RequestVerb.Switchover, (intent, _) => intent with { SwitchOverTo = node }, token);
+        return Task.CompletedTask;
+    }
+
+    private void Wake()
+    {
+        if (wake.CurrentCount == 0)
+        {
+            wake.Release();
+        }
+    }
+}

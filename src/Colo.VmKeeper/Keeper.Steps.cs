@@ -1,0 +1,212 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Google.Protobuf;
+
+namespace Colo.VmKeeper;
+
+// Each step stores its state before it changes QEMU. A step that was interrupted is either repeated, or ends the lockstep.
+internal sealed partial class Keeper
+{
+    /// <summary>The copy of the memory may pause while the secondary allocates its second copy.</summary>
+    private static readonly TimeSpan CopyStallTimeout = TimeSpan.FromSeconds(30);
+
+    private long progressAt = Stopwatch.GetTimestamp();
+    private long copiedBytes;
+    private long seenCheckpoints;
+    private TimeSpan appliedInterval;
+
+    /// <summary>False after a restart of the keeper, which then connects the networks again.</summary>
+    private bool isConnected;
+
+    private VmMachine Machine => own.Machine!;
+
+    private VmDisks Disks => new(Machine, options.SocketDirectory, directory, options.Token);
+
+    private VmNetworks Networks => new(Machine, options.VmUid, options.Token);
+
+    private async Task RunStepAsync(KeeperStep step, VmOrder current, CancellationToken token)
+    {
+        switch (step)
+        {
+            case KeeperStep.StartPrimary or KeeperStep.StartSecondary:
+                await StartAsync(VolumeDocument.FromJson<VmMachine>(current.Machine), step == KeeperStep.StartSecondary, token);
+                return;
+            case KeeperStep.Abandon:
+                Enter(VmState.Failed, "it was ended before it had started");
+                return;
+            case KeeperStep.Wait when own.State is VmState.Idle or VmState.Failed or VmState.PoweredOff:
+                return;
+        }
+
+        Disks.LinkSockets();
+        qemu.TrimConsoleLog();
+        if (own.State == VmState.Starting)
+        {
+            qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks));
+        }
+
+        Lockstep lockstep = new(await qemu.ConnectAsync(token), Machine, directory);
+        await (step switch
+        {
+            KeeperStep.GoLive or KeeperStep.Supervise => SuperviseAsync(lockstep.Monitor, token),
+            KeeperStep.PressPowerButton => lockstep.Monitor.RunAsync("system_powerdown", null, token),
+            KeeperStep.Listen => ListenAsync(lockstep, token),
+            KeeperStep.WaitForPrimary => WaitForPrimaryAsync(lockstep, token),
+            KeeperStep.BeginProtection => BeginProtectionAsync(lockstep, current, token),
+            KeeperStep.WatchCopy => WatchCopyAsync(lockstep, token),
+            KeeperStep.WatchCheckpoints => WatchCheckpointsAsync(lockstep, current, token),
+            KeeperStep.EndProtection => EndProtectionAsync(lockstep, token),
+            KeeperStep.TakeOver => TakeOverAsync(lockstep, token),
+            _ => Task.CompletedTask,
+        });
+    }
+
+    private async Task StartAsync(VmMachine machine, bool isSecondary, CancellationToken token)
+    {
+        if (isSecondary)
+        {
+            qemu.RequireLockstep();
+
+            // A primary runs without a missing network. A secondary that lacks it would be useless.
+            await new VmNetworks(machine, options.VmUid, options.Token).PrepareAsync(token);
+            new VmDisks(machine, options.SocketDirectory, directory, options.Token).CreateScratchImages();
+        }
+
+        Enter(VmState.Starting, change: state => state with { Machine = machine, IsSecondary = isSecondary });
+    }
+
+    private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
+    {
+        string problem = "";
+        try
+        {
+            if (!isConnected)
+            {
+                await Networks.ConnectAsync(token);
+                isConnected = true;
+                await monitor.RunAsync("announce-self", new() { ["initial"] = 20, ["max"] = 200, ["rounds"] = 5, ["step"] = 50 }, token);
+            }
+        }
+        catch (IOException e) when (!isConnected)
+        {
+            problem = e.Message;
+        }
+
+        Enter(VmState.Running, await CheckDisksAsync(monitor, token) ?? problem);
+    }
+
+    /// <summary>QEMU pauses the VM if a disk fails. Only a full pool is worth waiting for.</summary>
+    private static async Task<string?> CheckDisksAsync(QmpClient monitor, CancellationToken token)
+    {
+        string status = (string)(await monitor.RunAsync("query-status", null, token))["status"]!;
+        if (status is "internal-error" or "guest-panicked")
+        {
+            throw new IOException($"QEMU reports {status}");
+        }
+
+        if (status != "io-error")
+        {
+            return null;
+        }
+
+        JsonNode disks = await monitor.RunAsync("query-block", null, token);
+        if (disks.AsArray().FirstOrDefault(disk => (string?)disk!["io-status"] == "failed") is { } failed)
+        {
+            throw new IOException($"{failed["device"]} has failed, or another VM has replaced this one");
+        }
+
+        await monitor.RunAsync("cont", null, token);
+        return "the VM is paused, because the pool of a disk is full";
+    }
+
+    private async Task ListenAsync(Lockstep lockstep, CancellationToken token)
+    {
+        VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, token);
+        Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
+    }
+
+    private async Task WaitForPrimaryAsync(Lockstep lockstep, CancellationToken token)
+    {
+        if (await lockstep.HasBegunAsync(token))
+        {
+            Enter(VmState.Following, change: state => state with { Endpoint = null });
+        }
+    }
+
+    private async Task BeginProtectionAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
+    {
+        Enter(VmState.Copying, change: state => state with { SecondaryToken = current.Secondary.Token });
+        qemu.ForgetLockstep();
+        appliedInterval = current.CheckpointInterval.ToTimeSpan();
+        await lockstep.ProtectAsync(current.Secondary, appliedInterval, token);
+    }
+
+    private async Task WatchCopyAsync(Lockstep lockstep, CancellationToken token)
+    {
+        if (await lockstep.HasBegunAsync(token))
+        {
+            Enter(VmState.Protected);
+        }
+        else if (await lockstep.CopiedBytesAsync(token) is var copied && copied != copiedBytes)
+        {
+            (copiedBytes, progressAt) = (copied, Stopwatch.GetTimestamp());
+        }
+        else if (Stopwatch.GetElapsedTime(progressAt) > CopyStallTimeout)
+        {
+            throw new IOException($"the copy of the memory has made no progress for {CopyStallTimeout.TotalSeconds} s");
+        }
+    }
+
+    /// <summary>Relies on events, because ordinary commands wait while QEMU hangs on a dead peer.</summary>
+    private async Task WatchCheckpointsAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
+    {
+        if (qemu.HasLostLockstep)
+        {
+            throw new IOException("a checkpoint has failed");
+        }
+
+        if (own.IsSecondary || current.Goal != VmGoal.Protect)
+        {
+            return;
+        }
+
+        TimeSpan interval = current.CheckpointInterval.ToTimeSpan();
+        TimeSpan limit = (interval > appliedInterval ? interval : appliedInterval) + current.HeartbeatTimeout.ToTimeSpan();
+        if (qemu.Checkpoints != seenCheckpoints)
+        {
+            (seenCheckpoints, progressAt) = (qemu.Checkpoints, Stopwatch.GetTimestamp());
+            if (interval != appliedInterval)
+            {
+                await lockstep.SetIntervalAsync(appliedInterval = interval, token);
+            }
+        }
+        else if (Stopwatch.GetElapsedTime(progressAt) > limit)
+        {
+            throw new IOException($"no checkpoint has completed for {new Duration(limit)}");
+        }
+    }
+
+    private async Task EndProtectionAsync(Lockstep lockstep, CancellationToken token)
+    {
+        Enter(VmState.Separating);
+        await lockstep.ContinueAsPrimaryAsync(token);
+        Enter(VmState.Running);
+    }
+
+    /// <summary>
+    /// The VM comes before its disks, because it may still be loading a checkpoint whose packets are already out. The network comes last,
+    /// so that no client gets an answer before the disks hold what the guest has written.
+    /// </summary>
+    private async Task TakeOverAsync(Lockstep lockstep, CancellationToken token)
+    {
+        Enter(VmState.Separating);
+        long start = Stopwatch.GetTimestamp();
+        await lockstep.ContinueAsSecondaryAsync(token);
+        TimeSpan left = Stopwatch.GetElapsedTime(start);
+        await Disks.TakeOverAsync(token);
+        log.TookOver(left.TotalMilliseconds, (Stopwatch.GetElapsedTime(start) - left).TotalMilliseconds);
+        await lockstep.RemoveTriggersAsync(token);
+        Enter(VmState.Starting, change: state => state with { IsSecondary = false });
+    }
+}

@@ -1,0 +1,227 @@
+using System.Diagnostics;
+using System.Net.Sockets;
+using System.Text.Json;
+using Colo.Contracts;
+using Colo.Linux;
+using Microsoft.Extensions.Logging;
+using Wire = Google.Protobuf.WellKnownTypes;
+
+namespace Colo.VmKeeper;
+
+/// <summary>Supervises one QEMU. This file has the main loop and the orders. Keeper.Steps.cs has the steps.</summary>
+internal sealed partial class Keeper
+{
+    /// <summary>Longest wait of a caller for news. The control plane counts a longer silence as a failure.</summary>
+    private static readonly TimeSpan HoldTime = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Time between two steps while QEMU works on a change, and otherwise.</summary>
+    private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan IdlePause = TimeSpan.FromMilliseconds(500);
+
+    private readonly KeeperOptions options;
+    private readonly VmDirectory directory;
+    private readonly QemuProcess qemu;
+    private readonly ILogger log;
+    private readonly Lock guard = new();
+    private KeeperState own;
+    private VmOrder order = new();
+
+    /// <summary>Cancelled when the goal changes, because a step may wait for a QEMU that hangs on a dead peer. Never disposed.</summary>
+    private CancellationTokenSource sameGoal = new();
+
+    /// <summary>Starts with the time, so that a restarted keeper repeats no version.</summary>
+    private long version = DateTimeOffset.UtcNow.Ticks / TimeSpan.TicksPerMicrosecond;
+    private TaskCompletionSource changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private Keeper(KeeperOptions options, VmDirectory directory, QemuProcess qemu, ILogger log)
+    {
+        (this.options, this.directory, this.qemu, this.log) = (options, directory, qemu, log);
+        own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
+    }
+
+    private string StateFile => Path.Combine(directory.Root, "state.json");
+
+    public static async Task RunAsync(KeeperOptions options, ILogger log, CancellationToken stop)
+    {
+        VmDirectory directory = new(options.SocketDirectory, options.VmUid, options.Token);
+        Directories.Create(directory.Qemu);
+        RemoveFormerInstances(directory, options);
+        using QemuProcess qemu = await QemuProcess.FindAsync(options, directory, stop);
+        Keeper keeper = new(options, directory, qemu, log);
+
+        File.Delete(directory.KeeperSocket);
+        using Socket listener = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        listener.Bind(new UnixDomainSocketEndPoint(directory.KeeperSocket));
+        listener.Listen();
+        try
+        {
+            await await Task.WhenAny(keeper.ServeAsync(listener, stop), keeper.StepAsync(stop));
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // QEMU continues. The next keeper finds it.
+        }
+    }
+
+    /// <summary>A pod that is deleted leaves its directory behind.</summary>
+    private static void RemoveFormerInstances(VmDirectory directory, KeeperOptions options)
+    {
+        string prefix = VmDirectory.NameOf(options.VmUid, 0)[..^1];
+        foreach (string other in Directory.GetDirectories(Path.GetDirectoryName(directory.Root)!, prefix + "*"))
+        {
+            if (long.TryParse(Path.GetFileName(other)[prefix.Length..], provider: null, out long token) && token < options.Token)
+            {
+                Directory.Delete(other, recursive: true);
+            }
+        }
+    }
+
+    private async Task StepAsync(CancellationToken stop)
+    {
+        while (true)
+        {
+            (VmOrder current, CancellationToken goalToken) = (order, default);
+            lock (guard)
+            {
+                (current, goalToken) = (order, sameGoal.Token);
+            }
+
+            using CancellationTokenSource either = CancellationTokenSource.CreateLinkedTokenSource(goalToken, stop);
+            VmState before = own.State;
+            KeeperStep step = KeeperPolicy.Next(own, current.Goal, current.Secondary?.Token ?? 0);
+            try
+            {
+                await RunStepAsync(step, current, either.Token);
+            }
+            catch (OperationCanceledException) when (either.IsCancellationRequested)
+            {
+                stop.ThrowIfCancellationRequested();
+                continue;
+            }
+            catch (Exception e) when (e is IOException or JsonException or UnauthorizedAccessException)
+            {
+                log.StepFailed(step, e.Message);
+                await FailAsync(step, e.Message);
+            }
+
+            if (own.State == before)
+            {
+                TimeSpan pause = own.State is VmState.Copying or VmState.Listening ? BusyPause : IdlePause;
+                await qemu.News.WaitAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                stop.ThrowIfCancellationRequested();
+            }
+        }
+    }
+
+    private async Task FailAsync(KeeperStep step, string reason)
+    {
+        if (qemu.HasEnded)
+        {
+            Enter(qemu.HasPoweredOff ? VmState.PoweredOff : VmState.Failed, await qemu.DescribeEndAsync());
+            return;
+        }
+
+        Enter(KeeperPolicy.AfterFailure(step), reason);
+    }
+
+    private async Task ServeAsync(Socket listener, CancellationToken stop)
+    {
+        while (true)
+        {
+            // Only the agent can connect, and each call has a timeout, so the number of calls is small.
+            _ = AnswerAsync(await listener.AcceptAsync(stop), stop);
+        }
+    }
+
+    private async Task AnswerAsync(Socket connection, CancellationToken stop)
+    {
+        using Socket socket = connection;
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        limit.CancelAfter(CallTimeout);
+        try
+        {
+            VmOrder received = await KeeperMessage.ReceiveAsync(socket, VmOrder.Parser, limit.Token);
+            if (received.VmUid == options.VmUid && received.Token == options.Token)
+            {
+                await Accept(received).WaitAsync(HoldTime, limit.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await KeeperMessage.SendAsync(socket, Report(), limit.Token);
+            }
+        }
+        catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
+        {
+            // The caller repeats its order.
+        }
+    }
+
+    /// <returns>Completes when the report differs from the one that the caller has seen.</returns>
+    private Task Accept(VmOrder received)
+    {
+        lock (guard)
+        {
+            if (received.Goal != VmGoal.Unspecified && received.Revision >= own.Revision)
+            {
+                if (received.Revision > own.Revision)
+                {
+                    Store(own with { Revision = received.Revision });
+                }
+
+                if (received.Goal != order.Goal || received.Secondary?.Token != order.Secondary?.Token)
+                {
+                    log.NewGoal(received.Goal, received.Revision);
+                    _ = sameGoal.CancelAsync();
+                    sameGoal = new();
+                }
+
+                order = received;
+            }
+
+            return received.SeenVersion == version ? changed.Task : Task.CompletedTask;
+        }
+    }
+
+    private VmReport Report()
+    {
+        lock (guard)
+        {
+            return new()
+            {
+                Version = version,
+                State = own.State,
+                Message = own.Message,
+                Qemu = qemu.Build,
+                Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
+                SecondaryToken = own.SecondaryToken,
+                Checkpoints = qemu.Checkpoints,
+                LastPause = qemu.LastPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
+            };
+        }
+    }
+
+    private void Enter(VmState state, string message = "", Func<KeeperState, KeeperState>? change = null)
+    {
+        lock (guard)
+        {
+            KeeperState next = (change?.Invoke(own) ?? own) with { State = state, Message = message };
+            if (next == own)
+            {
+                return;
+            }
+
+            Store(next);
+            version++;
+            changed.SetResult();
+            changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            progressAt = Stopwatch.GetTimestamp();
+        }
+
+        log.Entered(state, message);
+    }
+
+    /// <summary>The file needs no sync, because QEMU does not survive the machine either.</summary>
+    private void Store(KeeperState next)
+    {
+        PrivateFile.Replace(StateFile, VolumeDocument.ToJson(next));
+        own = next;
+    }
+}

@@ -1,0 +1,19 @@
+using Colo.Contracts;
+using Microsoft.Extensions.Logging;
+
+namespace Colo.VmKeeper;
+
+internal static partial class KeeperLog
+{
+    [LoggerMessage(9001, LogLevel.Information, "The instance is {State}. {Message}")]
+    public static partial void Entered(this ILogger log, VmState state, string message);
+
+    [LoggerMessage(9002, LogLevel.Information, "The goal is {Goal}, from revision {Revision} of the record")]
+    public static partial void NewGoal(this ILogger log, VmGoal goal, long revision);
+
+    [LoggerMessage(9003, LogLevel.Information, "Takeover: leaving the lockstep took {VmMs:0} ms, promoting the disks {DisksMs:0} ms")]
+    public static partial void TookOver(this ILogger log, double vmMs, double disksMs);
+
+    [LoggerMessage(9004, LogLevel.Warning, "{Step} failed: {Reason}")]
+    public static partial void StepFailed(this ILogger log, KeeperStep step, string reason);
+}

@@ -1,0 +1,96 @@
+using Colo.Contracts;
+
+namespace Colo.VmKeeper;
+
+/// <summary>What a keeper stores before it acts, so that it can continue after its own restart.</summary>
+internal sealed record KeeperState
+{
+    public VmState State { get; init; }
+
+    public string Message { get; init; } = "";
+
+    /// <summary>The highest revision of an order so far.</summary>
+    public long Revision { get; init; }
+
+    public VmMachine? Machine { get; init; }
+
+    /// <summary>True until the takeover is complete.</summary>
+    public bool IsSecondary { get; init; }
+
+    /// <summary>The secondary with which this primary is in lockstep, or was last.</summary>
+    public long SecondaryToken { get; init; }
+
+    /// <summary>The endpoint of this secondary in protobuf's encoding.</summary>
+    public byte[]? Endpoint { get; init; }
+}
+
+internal enum KeeperStep
+{
+    Wait,
+    StartPrimary,
+    StartSecondary,
+
+    /// <summary>A primary is connected to its networks.</summary>
+    GoLive,
+    Listen,
+
+    /// <summary>Checks a VM that runs alone.</summary>
+    Supervise,
+    PressPowerButton,
+    BeginProtection,
+    WatchCopy,
+    WatchCheckpoints,
+    WaitForPrimary,
+    EndProtection,
+    TakeOver,
+    Abandon,
+}
+
+/// <summary>The keeper's state machine. README.md has a diagram.</summary>
+internal static class KeeperPolicy
+{
+    /// <param name="secondaryToken">The secondary that the order names.</param>
+    public static KeeperStep Next(KeeperState own, VmGoal goal, long secondaryToken)
+    {
+        bool isAlone = goal is VmGoal.Run or VmGoal.ShutDown;
+        bool wantsOther = goal == VmGoal.Protect && secondaryToken != own.SecondaryToken;
+        return own switch
+        {
+            { State: VmState.Failed or VmState.PoweredOff } => KeeperStep.Wait,
+            { State: VmState.Idle } => goal switch
+            {
+                VmGoal.Run => KeeperStep.StartPrimary,
+                VmGoal.Follow => KeeperStep.StartSecondary,
+                VmGoal.ShutDown => KeeperStep.Abandon,
+                _ => KeeperStep.Wait,
+            },
+
+            // A secondary never decides by itself that its primary is dead.
+            { IsSecondary: true, State: VmState.Starting or VmState.Listening } when isAlone => KeeperStep.Abandon,
+            { IsSecondary: true, State: VmState.Starting } => KeeperStep.Listen,
+            { IsSecondary: true, State: VmState.Separating } => KeeperStep.TakeOver,
+            { IsSecondary: true } when isAlone => KeeperStep.TakeOver,
+            { IsSecondary: true, State: VmState.Listening } => KeeperStep.WaitForPrimary,
+            { IsSecondary: true, State: VmState.Following } => KeeperStep.WatchCheckpoints,
+            { IsSecondary: true } => KeeperStep.Wait,
+
+            { State: VmState.Starting } => KeeperStep.GoLive,
+            { State: VmState.Running } =>
+                goal == VmGoal.ShutDown ? KeeperStep.PressPowerButton : wantsOther ? KeeperStep.BeginProtection : KeeperStep.Supervise,
+
+            // A primary holds its packets until the record has dropped its secondary, which could otherwise take over with an older state.
+            { State: VmState.Separating } => KeeperStep.EndProtection,
+            _ when isAlone || wantsOther => KeeperStep.EndProtection,
+            { State: VmState.Copying } => KeeperStep.WatchCopy,
+            { State: VmState.Protected } => KeeperStep.WatchCheckpoints,
+            _ => KeeperStep.Wait,
+        };
+    }
+
+    /// <summary>The state after a step has failed. A lockstep that fails costs only the protection.</summary>
+    public static VmState AfterFailure(KeeperStep step) => step switch
+    {
+        KeeperStep.BeginProtection or KeeperStep.WatchCopy or KeeperStep.WatchCheckpoints => VmState.Isolated,
+        _ => VmState.Failed,
+    };
+}

@@ -1,0 +1,309 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.VmKeeper;
+
+/// <summary>
+/// The QMP commands of QEMU's COLO. The primary connects to the secondary three times, each with TLS: to send its memory, to mirror the
+/// packets that the guest receives, and to get the secondary's answers, which it compares with its own.
+/// </summary>
+internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory directory)
+{
+    /// <summary>The prefix of all objects and character devices that end with the lockstep.</summary>
+    private const string Pair = "pair-";
+
+    /// <summary>The prefix of the character devices that lead to the other node.</summary>
+    private const string Peer = Pair + "peer-";
+
+    private const string Key = Pair + "key";
+    private const int KeyBytes = 32;
+
+    /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
+    private const long CopyBytesPerSecond = 10L << 30;
+
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
+
+    /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
+    private static readonly TimeSpan LeaveTimeout = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(5);
+
+    public QmpClient Monitor => monitor;
+
+    /// <summary>On the secondary.</summary>
+    public async Task<VmEndpoint> ListenAsync(string address, CancellationToken token)
+    {
+        VmEndpoint endpoint = new() { Address = address, Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true) };
+        await PrepareMigrationAsync(endpoint.Key, "server", token);
+        for (int i = 0; i < machine.Networks.Count; i++)
+        {
+            foreach (string id in (string[])[$"{Peer}input{i}", $"{Peer}output{i}"])
+            {
+                await AddSocketAsync(id, Tcp(address, 0), new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = Key }, token);
+
+                // The description is "disconnected:tcp:ADDRESS:PORT,server=on".
+                string description = (await DescribeSocketsAsync(token))[id];
+                endpoint.PacketPorts.Add(int.Parse(description.Split(',')[0].Split(':')[^1], CultureInfo.InvariantCulture));
+            }
+
+            await AddFilterAsync("filter-redirector", $"{Pair}from-primary{i}", i, "tx", ("indev", $"{Peer}input{i}"), token);
+            await AddFilterAsync("filter-redirector", $"{Pair}to-primary{i}", i, "rx", ("outdev", $"{Peer}output{i}"), token);
+
+            // The two guests choose different TCP sequence numbers. The rewriter stays after a takeover, for the open connections.
+            await AddObjectAsync("filter-rewriter", $"rewriter{i}", new() { ["netdev"] = $"net{i}", ["queue"] = "all" }, token);
+        }
+
+        await monitor.RunAsync("migrate-incoming", new() { ["uri"] = UriOf(address, 0) }, token);
+        JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
+        endpoint.MigrationPort = int.Parse((string)migration["socket-address"]![0]!["port"]!, CultureInfo.InvariantCulture);
+        return endpoint;
+    }
+
+    /// <summary>On the primary. From here on the guest's packets are held until the secondary has answered alike.</summary>
+    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
+    {
+        if (!IPAddress.TryParse(secondary.Address, out _) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
+            || secondary.Key.Length != 2 * KeyBytes || !secondary.Key.All(char.IsAsciiHexDigit))
+        {
+            throw new IOException("the secondary has not named a valid endpoint");
+        }
+
+        await PrepareMigrationAsync(secondary.Key, "client", token);
+        await SetIntervalAsync(interval, token);
+        foreach ((int at, int port) in secondary.PacketPorts.Index())
+        {
+            // Only with reconnect-ms does QEMU connect in the background. Otherwise an unreachable node would stop the VM.
+            string id = $"{Peer}{(at % 2 == 0 ? "input" : "output")}{at / 2}";
+            await AddSocketAsync(id, Tcp(secondary.Address, port), new() { ["server"] = false, ["reconnect-ms"] = 1000, ["tls-creds"] = Key }, token);
+        }
+
+        await UntilAsync(
+            async () => !(await DescribeSocketsAsync(token))
+                .Any(s => s.Key.StartsWith(Peer, StringComparison.Ordinal) && s.Value.StartsWith("disconnected:", StringComparison.Ordinal)),
+            ConnectTimeout, $"{secondary.Address} cannot be reached", token);
+        for (int i = 0; i < machine.Networks.Count; i++)
+        {
+            await CompareAsync(i, token);
+        }
+
+        await monitor.RunAsync("migrate", new() { ["uri"] = UriOf(secondary.Address, secondary.MigrationPort) }, token);
+    }
+
+    public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>
+        monitor.RunAsync("migrate-set-parameters", new() { ["x-checkpoint-delay"] = (long)interval.TotalMilliseconds }, token);
+
+    /// <summary>True once both VMs run from the same state. Each resumes only after the disks' first checkpoint.</summary>
+    public async Task<bool> HasBegunAsync(CancellationToken token) =>
+        await IsInColoAsync(token) && (bool)(await monitor.RunAsync("query-status", null, token))["running"]!;
+
+    /// <exception cref="IOException">The copy has failed.</exception>
+    public async Task<long> CopiedBytesAsync(CancellationToken token)
+    {
+        JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
+        return IsOver(migration)
+            ? throw new IOException($"the memory could not be copied: {migration["error-desc"] ?? migration["status"]}")
+            : (long?)migration["ram"]?["transferred"] ?? 0;
+    }
+
+    /// <summary>Ends the lockstep, or the copy that precedes it. Can be repeated.</summary>
+    public async Task ContinueAsPrimaryAsync(CancellationToken token)
+    {
+        await CutConnectionsAsync(token);
+
+        // The comparison releases the packets that it holds, so it goes before the filters.
+        await RemoveObjectsAsync(Pair + "compare", token);
+        await RemoveObjectsAsync(Pair + "filter", token);
+        bool hasLeftColo = false;
+        await UntilAsync(
+            async () =>
+            {
+                JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
+                if ((string?)migration["status"] != "colo")
+                {
+                    await monitor.RunAsync("migrate_cancel", null, token);
+                }
+                else if (!hasLeftColo)
+                {
+                    await TryAsync("x-colo-lost-heartbeat", null, token);
+                    hasLeftColo = true;
+                }
+
+                return IsOver(migration);
+            },
+            LeaveTimeout, "QEMU does not leave the lockstep", token);
+        await CleanUpAsync(token);
+    }
+
+    /// <summary>Can be repeated. While QEMU loads a checkpoint, it postpones the request.</summary>
+    public async Task ContinueAsSecondaryAsync(CancellationToken token)
+    {
+        await CutConnectionsAsync(token);
+        await TryAsync("x-colo-lost-heartbeat", null, token);
+        await UntilAsync(async () => !await IsInColoAsync(token), LeaveTimeout, "QEMU does not leave the lockstep", token);
+        await CleanUpAsync(token);
+    }
+
+    /// <summary>A qcow image prevents a migration, and so the next protection. QEMU may still be committing the empty image.</summary>
+    public async Task RemoveTriggersAsync(CancellationToken token)
+    {
+        await UntilAsync(async () => await RemoveTriggerDrivesAsync(token) == 0, LeaveTimeout, "QEMU does not remove the triggers", token);
+        for (int i = 0; i < machine.Disks.Count; i++)
+        {
+            await TryAsync("blockdev-del", new() { ["node-name"] = $"trigger-export{i}" }, token);
+        }
+    }
+
+    /// <summary>QMP cannot remove what -drive has added, and the human monitor reports errors only as text.</summary>
+    /// <returns>The number of drives that were found.</returns>
+    private async Task<int> RemoveTriggerDrivesAsync(CancellationToken token)
+    {
+        string[] drives = [.. NamesIn(await monitor.RunAsync("query-block", null, token), "device", prefix: "trigger")];
+        foreach (string id in drives)
+        {
+            await monitor.RunAsync("human-monitor-command", new() { ["command-line"] = $"drive_del {id}" }, token);
+        }
+
+        return drives.Length;
+    }
+
+    private async Task PrepareMigrationAsync(string key, string side, CancellationToken token)
+    {
+        PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{key}\n");
+        await AddObjectAsync("tls-creds-psk", Key, new() { ["dir"] = ".", ["endpoint"] = side }, token);
+        JsonNode[] capabilities =
+            [.. ((string[])["return-path", "x-colo", "auto-converge"]).Select(name => new JsonObject { ["capability"] = name, ["state"] = true })];
+        await monitor.RunAsync("migrate-set-capabilities", new() { ["capabilities"] = new JsonArray(capabilities) }, token);
+        await monitor.RunAsync("migrate-set-parameters", new() { ["tls-creds"] = Key, ["max-bandwidth"] = CopyBytesPerSecond }, token);
+    }
+
+    /// <summary>
+    /// The new filters come after the rewriter of an earlier takeover, on the guest's side. The secondary is a copy of the guest, so it
+    /// must receive what the guest receives.
+    /// </summary>
+    private async Task CompareAsync(int i, CancellationToken token)
+    {
+        // The comparison is no filter. Two local sockets lead the guest's packets to it and back.
+        foreach (string name in (string[])[$"held{i}", $"released{i}"])
+        {
+            await AddSocketAsync($"{Pair}{name}-server", Unix(name), new() { ["server"] = true, ["wait"] = false }, token);
+            await AddSocketAsync($"{Pair}{name}-client", Unix(name), new() { ["server"] = false }, token);
+        }
+
+        await AddObjectAsync("iothread", $"{Pair}thread{i}", [], token);
+        JsonObject compare = new()
+        {
+            ["primary_in"] = $"{Pair}held{i}-client",
+            ["secondary_in"] = $"{Peer}output{i}",
+            ["outdev"] = $"{Pair}released{i}-client",
+            ["iothread"] = $"{Pair}thread{i}",
+        };
+        await AddObjectAsync("colo-compare", $"{Pair}compare{i}", compare, token);
+        await AddFilterAsync("filter-mirror", $"{Pair}filter-mirror{i}", i, "tx", ("outdev", $"{Peer}input{i}"), token);
+        await AddFilterAsync("filter-redirector", $"{Pair}filter-release{i}", i, "rx", ("indev", $"{Pair}released{i}-server"), token);
+        await AddFilterAsync("filter-redirector", $"{Pair}filter-hold{i}", i, "rx", ("outdev", $"{Pair}held{i}-server"), token);
+    }
+
+    /// <summary>QEMU's main loop may hang in a write to the dead node. Only out-of-band commands work then.</summary>
+    private async Task CutConnectionsAsync(CancellationToken token)
+    {
+        foreach (JsonNode? instance in (await monitor.RunOutOfBandAsync("query-yank", null, token)).AsArray())
+        {
+            if ((string?)instance!["type"] == "migration" || ((string?)instance["id"])?.StartsWith(Peer, StringComparison.Ordinal) == true)
+            {
+                try
+                {
+                    await monitor.RunOutOfBandAsync("yank", new() { ["instances"] = new JsonArray(instance.DeepClone()) }, token);
+                }
+                catch (QmpException)
+                {
+                    // The connection has ended meanwhile.
+                }
+            }
+        }
+    }
+
+    private async Task CleanUpAsync(CancellationToken token)
+    {
+        await RemoveObjectsAsync(Pair, token);
+        foreach (string id in (await DescribeSocketsAsync(token)).Keys.Where(id => id.StartsWith(Pair, StringComparison.Ordinal)))
+        {
+            await monitor.RunAsync("chardev-remove", new() { ["id"] = id }, token);
+        }
+
+        // A checkpoint or the end of the copy may have left the VM stopped.
+        await UntilAsync(() => TryAsync("cont", null, token), LeaveTimeout, "the VM does not resume", token);
+    }
+
+    private async Task RemoveObjectsAsync(string prefix, CancellationToken token)
+    {
+        JsonNode objects = await monitor.RunAsync("qom-list", new() { ["path"] = "/objects" }, token);
+        foreach (string id in NamesIn(objects, "name", prefix))
+        {
+            await monitor.RunAsync("object-del", new() { ["id"] = id }, token);
+        }
+    }
+
+    private async Task<bool> IsInColoAsync(CancellationToken token) =>
+        (string?)(await monitor.RunAsync("query-colo-status", null, token))["mode"] != "none";
+
+    private async Task<Dictionary<string, string>> DescribeSocketsAsync(CancellationToken token) =>
+        (await monitor.RunAsync("query-chardev", null, token)).AsArray()
+            .ToDictionary(device => (string)device!["label"]!, device => (string)device!["filename"]!, StringComparer.Ordinal);
+
+    private Task<JsonNode> AddSocketAsync(string id, JsonObject address, JsonObject settings, CancellationToken token)
+    {
+        settings["addr"] = address;
+        settings["nodelay"] = (string?)address["type"] == "inet";
+        return monitor.RunAsync("chardev-add", new() { ["id"] = id, ["backend"] = new JsonObject { ["type"] = "socket", ["data"] = settings } }, token);
+    }
+
+    /// <param name="queue">tx: packets for the guest. rx: packets of the guest.</param>
+    private Task<JsonNode> AddFilterAsync(string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token) =>
+        AddObjectAsync(type, id, new() { ["netdev"] = $"net{network}", ["queue"] = queue, [device.Name] = device.Id }, token);
+
+    private Task<JsonNode> AddObjectAsync(string type, string id, JsonObject properties, CancellationToken token)
+    {
+        (properties["qom-type"], properties["id"]) = (type, id);
+        return monitor.RunAsync("object-add", properties, token);
+    }
+
+    private async Task<bool> TryAsync(string command, JsonObject? arguments, CancellationToken token)
+    {
+        try
+        {
+            await monitor.RunAsync(command, arguments, token);
+            return true;
+        }
+        catch (QmpException)
+        {
+            return false;
+        }
+    }
+
+    private static async Task UntilAsync(Func<Task<bool>> isDone, TimeSpan timeout, string failure, CancellationToken token)
+    {
+        for (long start = Stopwatch.GetTimestamp(); !await isDone(); await Task.Delay(Poll, token))
+        {
+            if (Stopwatch.GetElapsedTime(start) > timeout)
+            {
+                throw new IOException(failure);
+            }
+        }
+    }
+
+    private static IEnumerable<string> NamesIn(JsonNode list, string field, string prefix) => list.AsArray()
+        .Select(item => (string)item![field]!).Where(name => name.StartsWith(prefix, StringComparison.Ordinal)).Order(StringComparer.Ordinal);
+
+    private static bool IsOver(JsonNode migration) => (string?)migration["status"] is null or "none" or "completed" or "failed" or "cancelled";
+
+    private static JsonObject Tcp(string address, int port) =>
+        new() { ["type"] = "inet", ["data"] = new JsonObject { ["host"] = address, ["port"] = $"{port}" } };
+
+    private static JsonObject Unix(string name) => new() { ["type"] = "unix", ["data"] = new JsonObject { ["path"] = name + ".sock" } };
+
+    private static string UriOf(string address, int port) => $"tcp:{new IPEndPoint(IPAddress.Parse(address), port)}";
+}

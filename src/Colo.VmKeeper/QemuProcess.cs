@@ -1,0 +1,206 @@
+using System.Diagnostics;
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Linux;
+using Microsoft.Win32.SafeHandles;
+
+namespace Colo.VmKeeper;
+
+/// <summary>
+/// The QEMU of this instance. It is no child of the keeper: <see cref="VmDirectory.QemuScript"/> runs it. QEMU can write to its directory,
+/// so the keeper follows no link there.
+/// </summary>
+internal sealed class QemuProcess : IDisposable
+{
+    public const string MonitorSocket = "monitor.sock";
+
+    /// <summary>COLO hangs or crashes in older versions.</summary>
+    private const int FirstLockstepVersion = 11;
+
+    private const int MaxConsoleLogBytes = 1 << 20;
+
+    /// <summary>QEMU's container may start after the keeper's, and may have to pull its image.</summary>
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(20);
+
+    /// <summary>The script writes the exit code a moment after QEMU has closed its monitor.</summary>
+    private static readonly TimeSpan ExitCodeTimeout = TimeSpan.FromMilliseconds(200);
+
+    private readonly VmDirectory directory;
+    private readonly string program;
+    private readonly string version;
+    private readonly string accelerator;
+    private TaskCompletionSource news = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private QmpClient? monitor;
+    private Task? negotiation;
+    private TimeSpan? stoppedAt;
+    private volatile bool hasLostLockstep;
+
+    private QemuProcess(VmDirectory directory, string program, string version, string accelerator) =>
+        (this.directory, this.program, this.version, this.accelerator) = (directory, program, version, accelerator);
+
+    /// <summary>Two instances can run in lockstep only if this is equal.</summary>
+    public string Build => $"{version} with {accelerator}";
+
+    /// <summary>Completes when the lockstep fails or QEMU ends.</summary>
+    public Task News => Task.WhenAny(Volatile.Read(ref news).Task, monitor is { Closed.IsCompleted: false } ? monitor.Closed : news.Task);
+
+    public bool HasEnded => monitor is { Closed.IsCompleted: true } || Paths.Exists(PathOf("exit-code"));
+
+    public bool HasPoweredOff { get; private set; }
+
+    public bool HasLostLockstep => hasLostLockstep;
+
+    public long Checkpoints { get; private set; }
+
+    public TimeSpan? LastPause { get; private set; }
+
+    /// <exception cref="IOException">QEMU cannot be run.</exception>
+    public static async Task<QemuProcess> FindAsync(KeeperOptions options, VmDirectory directory, CancellationToken token)
+    {
+        string version = (await Tool.RunAsync(options.Qemu, ["--version"], token)).Split('\n')[0].Replace("QEMU emulator version ", "");
+        return new(directory, options.Qemu, version, options.Accelerator == "auto" ? FindAccelerator() : options.Accelerator);
+    }
+
+    public void RequireLockstep()
+    {
+        if (!int.TryParse(version.Split('.')[0], provider: null, out int major) || major < FirstLockstepVersion)
+        {
+            throw new IOException($"mode Lockstep needs QEMU {FirstLockstepVersion} or later, but this is {version}");
+        }
+    }
+
+    /// <summary>Does nothing if the script has already taken a command line.</summary>
+    public void Start(IEnumerable<string> arguments)
+    {
+        if (Paths.Exists(PathOf("command")) || Paths.Exists(PathOf("started")))
+        {
+            return;
+        }
+
+        IEnumerable<string> words = arguments.Prepend(accelerator).Prepend("-accel").Prepend(program);
+        PrivateFile.Replace(PathOf("command"), $"exec {string.Join(' ', words.Select(word => $"'{word.Replace("'", @"'\''")}'"))}\n");
+    }
+
+    /// <exception cref="IOException">QEMU has ended, or does not start.</exception>
+    public async Task<QmpClient> ConnectAsync(CancellationToken token)
+    {
+        long start = Stopwatch.GetTimestamp();
+        while (monitor is null && !HasEnded && !await TryConnectAsync(token))
+        {
+            if (Stopwatch.GetElapsedTime(start) > StartTimeout)
+            {
+                throw new IOException($"QEMU did not open its monitor within {StartTimeout.TotalMinutes} minutes");
+            }
+
+            await Task.Delay(Poll, token);
+        }
+
+        await (HasEnded ? throw new IOException("QEMU has ended") : negotiation!).WaitAsync(token);
+        return monitor!;
+    }
+
+    public async Task<string> DescribeEndAsync()
+    {
+        if (HasPoweredOff)
+        {
+            return "";
+        }
+
+        for (long start = Stopwatch.GetTimestamp(); ReadEnd("exit-code").Length == 0 && Stopwatch.GetElapsedTime(start) < ExitCodeTimeout;)
+        {
+            await Task.Delay(Poll);
+        }
+
+        string error = ReadEnd("errors").Split('\n')[^1];
+        return (ReadEnd("exit-code") is { Length: > 0 } code ? $"QEMU has exited with code {code}" : "QEMU was killed")
+            + (error.Length > 0 ? $" ({error})" : "");
+    }
+
+    public void ForgetLockstep() => (hasLostLockstep, Checkpoints, LastPause) = (false, 0, null);
+
+    /// <summary>The logs are in memory, and the guest decides how much is written to them.</summary>
+    public void TrimConsoleLog()
+    {
+        foreach (string log in (string[])[directory.ConsoleLog, PathOf("errors")])
+        {
+            using SafeFileHandle? file = PrivateFile.TryOpenRegular(log);
+            if (file is not null && RandomAccess.GetLength(file) > MaxConsoleLogBytes)
+            {
+                RandomAccess.SetLength(file, 0);
+            }
+        }
+    }
+
+    public void Dispose() => monitor?.Dispose();
+
+    /// <summary>The last part of a file in QEMU's directory, or nothing.</summary>
+    public static string ReadEnd(string path, int maxBytes)
+    {
+        using SafeFileHandle? file = PrivateFile.TryOpenRegular(path);
+        byte[] end = new byte[maxBytes];
+        return file is null
+            ? ""
+            : Encoding.UTF8.GetString(end, 0, RandomAccess.Read(file, end, Math.Max(0, RandomAccess.GetLength(file) - maxBytes)));
+    }
+
+    private static string FindAccelerator()
+    {
+        try
+        {
+            File.OpenHandle("/dev/kvm", FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite).Dispose();
+            return "kvm";
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return "tcg";
+        }
+    }
+
+    private string ReadEnd(string name) => Printable.Of(ReadEnd(PathOf(name), maxBytes: 400)).Trim();
+
+    private string PathOf(string name) => Path.Combine(directory.Qemu, name);
+
+    private async Task<bool> TryConnectAsync(CancellationToken token)
+    {
+        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(PathOf(MonitorSocket)), token);
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            socket.Dispose();
+            return false;
+        }
+
+        monitor = new(socket, OnEvent);
+        negotiation = monitor.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
+        return true;
+    }
+
+    private void OnEvent(string name, JsonNode message)
+    {
+        JsonNode? stamp = message["timestamp"];
+        TimeSpan time = TimeSpan.FromSeconds((long?)stamp?["seconds"] ?? 0, 0, (long?)stamp?["microseconds"] ?? 0);
+        string? reason = message["data"]?["reason"]?.ToString();
+        switch (name)
+        {
+            case "STOP":
+                stoppedAt = time;
+                break;
+            case "RESUME":
+                (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
+                break;
+            case "SHUTDOWN":
+                HasPoweredOff = reason == "guest-shutdown";
+                break;
+            case "COLO_EXIT" when reason == "error":
+                hasLostLockstep = true;
+                Interlocked.Exchange(ref news, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+                break;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+namespace Colo.VmKeeper;
+
+/// <summary>QEMU has rejected a command.</summary>
+internal sealed class QmpException(string message) : IOException(message);
+
+/// <summary>A connection to QEMU's monitor. An out-of-band command may be sent while another command waits.</summary>
+internal sealed class QmpClient : IDisposable
+{
+    /// <summary>A command waits while QEMU sends a checkpoint or drains a disk that fails over.</summary>
+    private static readonly TimeSpan CommandTimeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>The longest reply, that of query-block for 8 disks with triggers, has about 100 KiB.</summary>
+    private const int MaxLineBytes = 1 << 20;
+
+    private readonly Socket socket;
+    private readonly Action<string, JsonNode> onEvent;
+    private readonly ConcurrentDictionary<long, TaskCompletionSource<JsonNode>> waiting = new();
+    private long lastId;
+
+    /// <param name="onEvent">Gets the name of each event and its whole message.</param>
+    public QmpClient(Socket connected, Action<string, JsonNode> onEvent)
+    {
+        (socket, this.onEvent) = (connected, onEvent);
+        Closed = Task.Run(ReadAsync);
+    }
+
+    /// <summary>Completes when QEMU has closed the connection, or has sent something that is not QMP.</summary>
+    public Task Closed { get; }
+
+    /// <exception cref="IOException">The command was rejected, or QEMU has ended or hangs.</exception>
+    public Task<JsonNode> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
+        SendAsync("execute", command, arguments, token);
+
+    /// <summary>Does not wait for QEMU's main loop.</summary>
+    public Task<JsonNode> RunOutOfBandAsync(string command, JsonObject? arguments, CancellationToken token) =>
+        SendAsync("exec-oob", command, arguments, token);
+
+    public void Dispose() => socket.Dispose();
+
+    private async Task<JsonNode> SendAsync(string verb, string command, JsonObject? arguments, CancellationToken token)
+    {
+        token.ThrowIfCancellationRequested();
+        long id = Interlocked.Increment(ref lastId);
+        TaskCompletionSource<JsonNode> reply = waiting[id] = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        try
+        {
+            JsonObject request = new() { [verb] = command, ["arguments"] = arguments ?? [], ["id"] = id };
+            await socket.SendAsync(Encoding.UTF8.GetBytes(request.ToJsonString() + "\n"), CancellationToken.None);
+            await Task.WhenAny(reply.Task, Closed).WaitAsync(CommandTimeout, token);
+            JsonNode answer = reply.Task.IsCompleted ? await reply.Task : throw new IOException($"{command}: QEMU has ended");
+            return answer["return"] ?? throw new QmpException($"{command}: {answer["error"]?["desc"]}");
+        }
+        catch (Exception e) when (e is SocketException or TimeoutException)
+        {
+            throw new IOException($"{command}: QEMU does not answer", e);
+        }
+        finally
+        {
+            waiting.TryRemove(id, out _);
+        }
+    }
+
+    private async Task ReadAsync()
+    {
+        byte[] buffer = new byte[MaxLineBytes];
+        try
+        {
+            for (int filled = 0, read; (read = await socket.ReceiveAsync(buffer.AsMemory(filled))) > 0;)
+            {
+                filled += read;
+                while (Array.IndexOf(buffer, (byte)'\n', 0, filled) is >= 0 and var end)
+                {
+                    Dispatch(JsonNode.Parse(buffer.AsSpan(0, end))!);
+                    filled -= end + 1;
+                    Array.Copy(buffer, end + 1, buffer, 0, filled);
+                }
+
+                if (filled == buffer.Length)
+                {
+                    return;
+                }
+            }
+        }
+        catch (Exception e) when (e is SocketException or ObjectDisposedException or JsonException or InvalidOperationException)
+        {
+            // The commands that wait report it.
+        }
+    }
+
+    private void Dispatch(JsonNode message)
+    {
+        if ((string?)message["event"] is { } name)
+        {
+            onEvent(name, message);
+        }
+        else if ((long?)message["id"] is { } id && waiting.TryGetValue(id, out TaskCompletionSource<JsonNode>? reply))
+        {
+            reply.TrySetResult(message);
+        }
+    }
+}

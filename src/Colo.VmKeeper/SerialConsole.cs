@@ -1,0 +1,59 @@
+using System.Diagnostics;
+using System.Net.Sockets;
+
+namespace Colo.VmKeeper;
+
+/// <summary>Connects a terminal to the guest's serial port. QEMU serves one client at a time.</summary>
+internal static class SerialConsole
+{
+    /// <summary>Ctrl-], as in telnet and virsh.</summary>
+    private const byte Leave = 0x1d;
+
+    /// <summary>About one screen.</summary>
+    private const int ShownLogBytes = 2048;
+
+    public static async Task<int> RunAsync(string directory)
+    {
+        using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            await socket.ConnectAsync(new UnixDomainSocketEndPoint(Path.Combine(directory, "console.sock")));
+        }
+        catch (SocketException)
+        {
+            await Console.Error.WriteLineAsync("colo-vm-keeper: QEMU does not run");
+            return 1;
+        }
+
+        // Console's own streams would read whole lines.
+        await using FileStream input = new(new Microsoft.Win32.SafeHandles.SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0);
+        await using Stream output = Console.OpenStandardOutput();
+        await using NetworkStream guest = new(socket);
+        await output.WriteAsync(System.Text.Encoding.UTF8.GetBytes(QemuProcess.ReadEnd(Path.Combine(directory, "console.log"), ShownLogBytes)));
+        await Console.Error.WriteLineAsync("\nConnected to the serial port. Ctrl-] leaves.");
+        await SetTerminalAsync("raw", "-echo");
+        await Task.WhenAny(guest.CopyToAsync(output), Task.Run(() => SendKeysAsync(input, guest)));
+        await SetTerminalAsync("sane");
+        return 0;
+    }
+
+    private static async Task SendKeysAsync(Stream input, Stream guest)
+    {
+        for (int key; (key = input.ReadByte()) is >= 0 and not Leave;)
+        {
+            await guest.WriteAsync(new[] { (byte)key });
+        }
+    }
+
+    private static async Task SetTerminalAsync(params string[] settings)
+    {
+        if (!Console.IsInputRedirected)
+        {
+            // .NET resets the terminal when a child that shares it exits, so this child gets the terminal by its name.
+            string terminal = new FileInfo("/proc/self/fd/0").LinkTarget!;
+            ProcessStartInfo stty = new("stty", ["-F", terminal, .. settings]) { RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true };
+            using Process process = Process.Start(stty)!;
+            await process.WaitForExitAsync();
+        }
+    }
+}

@@ -1,0 +1,55 @@
+using System.Security.Cryptography;
+using System.Text;
+using Colo.Contracts;
+
+namespace Colo.VmKeeper;
+
+/// <summary>Connects QEMU's tap devices to bridges. QEMU creates the taps, so they vanish with it. A secondary's taps stay down.</summary>
+internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceToken)
+{
+    /// <summary>The name of an interface has at most 15 characters.</summary>
+    public string TapOf(int index) =>
+        $"colo{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
+
+    /// <summary>Requires that each network exists. An interface that Multus has added to the pod gets a bridge.</summary>
+    /// <exception cref="IOException">A network is missing.</exception>
+    public Task PrepareAsync(CancellationToken token) => ForEachAsync(async (network, index) =>
+    {
+        await IpAsync($"link show dev {network.Bridge ?? $"net{index + 1}"}", token);
+        if (network.Bridge is null)
+        {
+            await Task.WhenAny(IpAsync($"link add {BridgeOf(index)} type bridge", token)); // fails if it exists
+            await IpAsync($"link set dev net{index + 1} master {BridgeOf(index)} up", token);
+            await IpAsync($"link set dev {BridgeOf(index)} up", token);
+        }
+    });
+
+    /// <exception cref="IOException">A network is missing. The others are connected.</exception>
+    public async Task ConnectAsync(CancellationToken token)
+    {
+        if (machine.Networks.Any(network => network.Bridge is null))
+        {
+            await PrepareAsync(token);
+        }
+
+        // A bridge takes the lowest address of its ports as its own. The high address of the tap leaves that as it is.
+        await ForEachAsync((network, index) =>
+            IpAsync($"link set dev {TapOf(index)} address fe{network.Mac![2..]} master {BridgeOf(index)} up", token));
+    }
+
+    private static Task<string> IpAsync(string arguments, CancellationToken token) => Tool.RunAsync("ip", arguments.Split(' '), token);
+
+    private string BridgeOf(int index) => machine.Networks[index].Bridge ?? $"colobr{index}";
+
+    private Task ForEachAsync(Func<VmNetworkSpec, int, Task> action) => Task.WhenAll(machine.Networks.Select(async (network, index) =>
+    {
+        try
+        {
+            await action(network, index);
+        }
+        catch (IOException e)
+        {
+            throw new IOException($"the network {network.Name} is not available: {e.Message}", e);
+        }
+    }));
+}

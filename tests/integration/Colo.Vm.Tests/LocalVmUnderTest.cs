@@ -1,0 +1,152 @@
+using System.Diagnostics;
+using Colo.Cli.Local;
+using Colo.Contracts;
+using Colo.Testing;
+using Colo.Testing.Local;
+
+namespace Colo.Vm.Tests;
+
+/// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is the boot sector of counter.s.</summary>
+internal sealed class LocalVmUnderTest : IAsyncDisposable
+{
+    private static readonly Lazy<Task<string>> Qemu =
+        new(async () => (await Tool.RunAsync(Path.Combine(Built.Repository, "eng/qemu.sh"), [], TimeSpan.FromMinutes(10))).EnsureSuccess().Trim());
+
+    private readonly TempDirectory directory = new();
+    private readonly LocalLayout layout;
+    private string uid = "";
+
+    private LocalVmUnderTest() => layout = new(Path.Combine(directory.Path, "local"));
+
+    /// <summary>The status that the last wait has seen.</summary>
+    public VmStatus Status { get; private set; } = new();
+
+    public VmInstance Primary => Status.Record.Primary!;
+
+    public VmInstance Secondary => Status.Record.Secondary!;
+
+    /// <param name="changeArguments">Bash code that may change QEMU's arguments, "$@", before it runs.</param>
+    public static async Task<LocalVmUnderTest> StartAsync(string protection, string changeArguments = "", string networks = "[]")
+    {
+        LocalVmUnderTest vm = new();
+        try
+        {
+            await vm.CreateAsync(changeArguments);
+            await vm.ApplyAsync(protection, networks);
+            return vm;
+        }
+        catch
+        {
+            await vm.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Does not wait for the VM. A secondary VM that is killed is noticed at once, so its timeout can be long.</summary>
+    public async Task ApplyAsync(string protection, string networks = "[]")
+    {
+        await File.WriteAllTextAsync(PathOf("vm.yaml"),
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ProtectedVirtualMachine
+            metadata: {name: counter}
+            spec:
+              memory: 16Mi
+              disks: [{name: boot, volume: boot}]
+              networks: {{networks}}
+              protection: {heartbeatTimeout: {{(protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : "3s")}}, {{protection}}}
+            """);
+        await using RunningTool up = Start("vm", "up", "-f", PathOf("vm.yaml"));
+        await Eventually.TrueAsync(
+            () => up.Error.Contains("counter: ", StringComparison.Ordinal) || up.Process.HasExited, "`up` has applied the manifest");
+
+        // The control loop is no child of this process any more.
+        await up.DisposeAsync();
+        await UntilAsync(status => status.Record.Primary is not null, $"the VM is placed\n{up.Error}");
+    }
+
+    public async Task UntilAsync(Func<VmStatus, bool> condition, string what)
+    {
+        try
+        {
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    ControlReply? reply = await new ControlClient(layout).TrySendAsync(new("vm-status"), CancellationToken.None);
+                    (uid, Status) = reply?.Vms is [var vm] ? (vm.Metadata.Uid!, vm.Status!) : (uid, Status);
+                    return reply?.Vms is [_] && condition(Status);
+                },
+                what);
+        }
+        catch (TimeoutException e)
+        {
+            throw new TimeoutException($"{e.Message}\n{Status.Message}\n{Logs()}", e);
+        }
+    }
+
+    public Task UntilProtectedAsync() => UntilAsync(status => status.Phase == VmPhase.Protected, "the VM is Protected");
+
+    /// <summary>What the guest of this instance has printed.</summary>
+    public string ConsoleOf(VmInstance instance) =>
+        ProcessesOf(instance).Files.ConsoleLog is var log && File.Exists(log) ? File.ReadAllText(log) : "";
+
+    /// <summary>Waits until the guest has compared its disk with its memory a few more times.</summary>
+    public async Task UntilGuestCountsAsync(VmInstance instance)
+    {
+        int before = ConsoleOf(instance).Length;
+        await UntilAsync(_ => ConsoleOf(instance).Length >= before + 3, $"the guest on {instance.Node} counts");
+    }
+
+    public void KillNode(string node)
+    {
+        LocalState state = LocalState.LoadRequired(layout);
+        int agent = new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).Pid!.Value;
+        BackgroundProcess.KillGroups([.. VmProcesses.Find(layout, [node], state.Vms).SelectMany(p => p.Pids), agent]);
+    }
+
+    public void KillKeeper(VmInstance instance)
+    {
+        using Process keeper = Process.GetProcessById(ProcessesOf(instance).Pids.Last());
+        keeper.Kill();
+    }
+
+    /// <summary>Runs `coloctl local`, and requires that it succeeds.</summary>
+    public async Task<string> RunAsync(params string[] arguments)
+    {
+        await using RunningTool tool = Start(arguments);
+        return (await tool.WaitAsync()).EnsureSuccess();
+    }
+
+    public string Logs() => string.Join('\n', LocalState.NodeNames.Select(layout.VmLog).Prepend(layout.ControlLog)
+        .Where(File.Exists).SelectMany(log => File.ReadLines(log).TakeLast(25).Prepend(log)));
+
+    public async ValueTask DisposeAsync()
+    {
+        await RunAsync("down");
+        directory.Dispose();
+    }
+
+    private async Task CreateAsync(string changeArguments)
+    {
+        await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
+        await File.WriteAllTextAsync(PathOf("volume.yaml"),
+            "{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: boot}, spec: {size: 1Mi, buffer: {sizeLimit: 8Mi}}}");
+        await RunAsync("up", "-f", PathOf("volume.yaml"));
+        (await Tool.BashAsync(
+            $"""
+            cd '{directory.Path}' && chmod +x qemu
+            as --32 -o counter.o '{Built.Repository}/tests/integration/Colo.Vm.Tests/counter.s'
+            ld -m elf_i386 -Ttext 0x7c00 -e 0x7c00 --oformat binary -o counter.img counter.o
+            nbdcopy --flush counter.img 'nbd+unix:///?socket={layout.GuestSocket("boot")}'
+            """)).EnsureSuccess();
+    }
+
+    private VmProcesses ProcessesOf(VmInstance instance) => new(layout, instance.Node, uid, instance.Token);
+
+    private string PathOf(string file) => Path.Combine(directory.Path, file);
+
+    private RunningTool Start(params string[] arguments) => RunningTool.Start(
+        Built.Program("Colo.Cli", "coloctl"),
+        ["local", .. arguments, "--dir", layout.Root],
+        new Dictionary<string, string>(StringComparer.Ordinal) { ["COLO_QEMU"] = PathOf("qemu"), ["COLO_VM_ACCELERATOR"] = "tcg" });
+}

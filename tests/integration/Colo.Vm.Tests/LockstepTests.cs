@@ -1,0 +1,107 @@
+using System.Globalization;
+using Colo.Contracts;
+
+namespace Colo.Vm.Tests;
+
+/// <summary>The guest prints B when it boots, and X if its disk differs from its memory. eng/demo-vm.sh tests TCP with a Linux guest.</summary>
+public sealed class LockstepTests
+{
+    private const string Lockstep = "mode: Lockstep";
+
+    /// <summary>One checkpoint follows the other so closely that many kills hit one.</summary>
+    private const int BusyIntervalMs = 20;
+
+    [Fact]
+    public async Task The_disk_matches_the_memory_after_a_node_dies_at_a_random_moment()
+    {
+        int rounds = int.Parse(Environment.GetEnvironmentVariable("COLO_KILL_ROUNDS") ?? "1", CultureInfo.InvariantCulture);
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync($"{Lockstep}, checkpointInterval: {BusyIntervalMs}ms");
+        for (int round = 1; round <= rounds; round++)
+        {
+            await vm.UntilAsync(status => status is { Phase: VmPhase.Protected, Checkpoint.Sequence: > 3 }, "checkpoints are taken");
+            (VmInstance primary, VmInstance secondary) = (vm.Primary, vm.Secondary);
+            await vm.UntilGuestCountsAsync(secondary);
+            double pause = vm.Status.Checkpoint!.LastPause.Value.TotalMilliseconds;
+            vm.ConsoleOf(primary).ShouldNotContain("X");
+
+            await Task.Delay(Random.Shared.Next(2 * BusyIntervalMs), TestContext.Current.CancellationToken);
+            vm.KillNode(primary.Node);
+
+            await RequireTakeoverAsync(vm, secondary);
+            TestContext.Current.TestOutputHelper!.WriteLine($"round {round}: checkpoints of {pause:0} ms, {secondary.Node} has taken over");
+            if (round < rounds)
+            {
+                await vm.RunAsync("start-agent", primary.Node);
+            }
+        }
+    }
+
+    /// <summary>The control of the test above.</summary>
+    [Fact]
+    public async Task The_guest_notices_if_the_trigger_does_nothing()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(
+            $"{Lockstep}, checkpointInterval: {BusyIntervalMs}ms",
+            """
+            [[ ! -e scratch0.qcow ]] || cp scratch0.qcow nothing.qcow
+            set -- "${@/file.file=trigger-export0/file.file.driver=file,file.file.filename=nothing.qcow}"
+            """);
+
+        await vm.UntilAsync(
+            status => status.Record.Secondary is { } secondary && vm.ConsoleOf(secondary).Contains('X', StringComparison.Ordinal),
+            "the secondary's disk differs from its memory");
+    }
+
+    [Fact, Trait("Run", "faults")]
+    public async Task A_pair_survives_the_restart_of_its_keepers_a_failover_a_dead_secondary_and_a_killed_qemu()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep);
+        await vm.UntilProtectedAsync();
+        VmInstance secondary = vm.Secondary;
+
+        vm.KillKeeper(vm.Primary);
+        vm.KillKeeper(secondary);
+        await vm.UntilAsync(status => status.Phase != VmPhase.Protected, "the keepers are missed");
+        await vm.UntilProtectedAsync();
+        vm.Secondary.ShouldBe(secondary);
+
+        (await vm.RunAsync("vm", "failover")).ShouldContain($"continued on {secondary.Node}");
+        await RequireTakeoverAsync(vm, secondary);
+        await vm.UntilProtectedAsync();
+
+        (VmInstance primary, string other) = (vm.Primary, vm.Secondary.Node);
+        vm.KillNode(other);
+        await vm.UntilAsync(status => status.Message.StartsWith("Not protected: needs a second node", StringComparison.Ordinal), "it is alone");
+        await vm.UntilGuestCountsAsync(primary);
+        await vm.RunAsync("start-agent", other);
+        await vm.UntilProtectedAsync();
+        vm.Primary.ShouldBe(primary);
+
+        secondary = vm.Secondary;
+        await vm.RunAsync("vm", "test-failover");
+        await RequireTakeoverAsync(vm, secondary);
+    }
+
+    [Theory, Trait("Run", "faults")]
+    [InlineData("the nodes have different QEMU builds", """[[ $1 != --version || $(</proc/$PPID/cmdline) != *node-b* ]] || exec echo 11.9""", "[]")]
+    [InlineData("the network lan is not available", "", "[{name: lan, bridge: missing}]")]
+    [InlineData("cannot set up guest memory", """[[ $* != *-incoming* ]] || set -- "${@/16777216B/900T}" -cpu qemu64,phys-bits=52""", "[]")]
+    public async Task A_vm_whose_secondary_cannot_run_runs_unprotected_and_says_why(string reason, string changeArguments, string networks)
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep, changeArguments, networks);
+
+        await vm.UntilAsync(status => status.Reason == "SecondaryFailed", "the secondary has failed");
+
+        vm.Status.Message.ShouldContain(reason);
+        await vm.UntilGuestCountsAsync(vm.Primary);
+        vm.Status.Record.Term.ShouldBe(1);
+    }
+
+    private static async Task RequireTakeoverAsync(LocalVmUnderTest vm, VmInstance secondary)
+    {
+        await vm.UntilAsync(status => status.Record is { Failover: null, Primary.Node: var node } && node == secondary.Node, "the VM has moved");
+        vm.Primary.Token.ShouldBe(secondary.Token, vm.Logs());
+        await vm.UntilGuestCountsAsync(secondary);
+        vm.ConsoleOf(secondary).ShouldNotContain("X");
+    }
+}

@@ -1,0 +1,217 @@
+using Colo.Contracts;
+using Colo.Contracts.Yaml;
+
+namespace Colo.Control.Tests;
+
+public sealed class VmPlannerTests
+{
+    private const string Manifest =
+        """
+        apiVersion: colo.dev/v1alpha1
+        kind: ProtectedVirtualMachine
+        metadata: {name: erp}
+        spec:
+          memory: 1Gi
+          disks: [{name: root, volume: root}, {name: data, volume: data}]
+          networks: [{name: lan, bridge: br0}]
+          protection: {mode: Lockstep}
+        """;
+
+    private static readonly DateTimeOffset Now = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
+    private static readonly VmSpec Spec = VolumeManifest.ParseWithVms(Manifest).Vms[0].Spec;
+    private static readonly VmInstance OnA = new() { Node = "a", Token = 1, Stage = InstanceStage.Started };
+    private static readonly VmInstance OnB = new() { Node = "b", Token = 2, Stage = InstanceStage.InSync };
+    private static readonly VmInput New = new("uid", Spec, new(), [Disk("root", "a", "b"), Disk("data", "a", "b")], Now);
+
+    private static readonly VmInput Alone = New with
+    {
+        Record = new() { Term = 1, LastToken = 2, Primary = OnA }, Primary = Reports(VmState.Running),
+    };
+
+    private static readonly VmInput Pair = Alone with
+    {
+        Record = Alone.Record with { Secondary = OnB }, Primary = Reports(VmState.Protected), Secondary = Reports(VmState.Following),
+    };
+
+    private static readonly VmInput PrimaryDead = Pair with { Primary = Silent(Pair.Primary), Secondary = Reports(VmState.Isolated) };
+
+    [Fact]
+    public void A_vm_boots_on_the_primary_of_its_first_disk_with_a_token_above_all_earlier_ones()
+    {
+        VmRecord record = VmPlanner.Plan(New).Next.ShouldNotBeNull();
+
+        (record.Primary!.Node, record.Primary.Token).ShouldBe(("a", Now.ToUnixTimeMilliseconds()));
+        record.Machine!.Networks[0].Mac.ShouldNotBeNull().ShouldMatch("^52(:[0-9a-f]{2}){5}$");
+        VmPlanner.Plan(New with { Record = new() { LastToken = long.MaxValue - 1 } }).Next!.Primary!.Token.ShouldBe(long.MaxValue);
+    }
+
+    [Fact]
+    public void A_vm_whose_volume_is_missing_waits_and_says_so() =>
+        VmPlanner.Plan(New with { Disks = [New.Disks[0], ObservedDisk.Of("data", null, null)] }).Reason
+            .ShouldBe(new("VolumeMissing", "Not running: the volume data does not exist"));
+
+    [Fact]
+    public void The_secondary_starts_on_the_secondary_of_the_disks() => VmPlanner.Plan(Alone).Next!.Secondary!.Node.ShouldBe("b");
+
+    [Fact]
+    public void No_secondary_starts_on_a_cordoned_node() =>
+        VmPlanner.Plan(Alone with { AcceptsVms = node => node != "b" }).Reason.Message.ShouldStartWith("Not protected: needs a second node");
+
+    [Fact]
+    public void Disks_on_different_nodes_leave_the_vm_unprotected() =>
+        VmPlanner.Plan(Alone with { Disks = [Disk("root", "a", "b"), Disk("data", "a", "c")] }).Reason.Name.ShouldBe("DisksApart");
+
+    [Fact]
+    public void A_disk_whose_secondary_is_on_the_node_of_the_vm_is_switched_over() =>
+        VmPlanner.Plan(Alone with { Disks = [Disk("root", "a", "b"), Disk("data", "b", "a")] }).Switchovers.ShouldHaveSingleItem()
+            .Volume.ShouldBe("data");
+
+    [Fact]
+    public void A_secondary_may_take_over_only_after_both_keepers_have_reported_this_lockstep()
+    {
+        VmInput starting = Pair with { Record = Pair.Record with { Secondary = OnB with { Stage = InstanceStage.Started } } };
+
+        VmPlanner.Plan(starting).Next!.Secondary!.Stage.ShouldBe(InstanceStage.InSync);
+        VmPlanner.Plan(starting with { Primary = Reports(VmState.Copying) }).Next.ShouldBeNull();
+        VmPlanner.Plan(starting with { Primary = Reports(VmState.Protected, secondary: 1) }).Next.ShouldBeNull();
+        Settle(starting with { Primary = Silent(Reports(VmState.Copying)), Disks = Moved(2) }).Record.Primary!.Token.ShouldNotBe(OnB.Token);
+    }
+
+    [Fact]
+    public void The_secondary_takes_over_only_when_all_disks_have_moved()
+    {
+        Settle(PrimaryDead).Record.ShouldBe(PrimaryDead.Record);
+
+        VmInput half = Settle(PrimaryDead with { Disks = Moved(1) });
+        (half.Record.Primary, half.Record.Secondary).ShouldBe((OnA, OnB));
+        VmPlanner.Plan(half).Switchovers.ShouldHaveSingleItem().Volume.ShouldBe("data");
+
+        VmRecord record = Settle(half with { Disks = Moved(2) }).Record;
+        (record.Primary!.Token, record.Secondary, record.Term).ShouldBe((OnB.Token, null, 2));
+    }
+
+    [Fact]
+    public void The_secondary_is_dropped_if_one_disk_cannot_move()
+    {
+        VmInput input = Settle(Pair with { Disks = [Moved(1)[0], Disk("data", "a", "b") with { IsInSync = false, IsProtected = false }] });
+
+        (input.Record.Primary, input.Record.Secondary).ShouldBe((OnA, null));
+        VmPlanner.PrimaryGoal(input).ShouldBe(VmGoal.Run);
+    }
+
+    [Fact]
+    public void A_silent_secondary_is_dropped_only_if_the_primary_answers()
+    {
+        VmInput silent = Pair with { Secondary = Silent(Pair.Secondary) };
+
+        Settle(silent).Record.Secondary.ShouldBeNull();
+        Settle(silent with { Primary = Silent(Pair.Primary) }).Record.Secondary.ShouldBe(OnB);
+    }
+
+    [Fact]
+    public void If_the_two_vms_cannot_reach_each_other_only_the_primary_continues()
+    {
+        VmInput cut = Pair with { Primary = Reports(VmState.Isolated), Secondary = Reports(VmState.Isolated) };
+
+        VmPlanner.PrimaryGoal(cut).ShouldBe(VmGoal.Protect);
+        (Settle(cut).Record.Primary, Settle(cut).Record.Secondary).ShouldBe((OnA, null));
+    }
+
+    [Fact]
+    public void A_crashed_primary_moves_the_disks_to_its_secondary()
+    {
+        VmInput crashed = Settle(Pair with { Primary = Reports(VmState.Failed) });
+
+        (crashed.Record.Primary, crashed.Record.Secondary).ShouldBe((null, OnB));
+        VmPlanner.Plan(crashed).Switchovers.Count.ShouldBe(2);
+    }
+
+    [Fact]
+    public void The_vm_boots_again_if_the_disks_do_not_move_in_time()
+    {
+        VmInput late = Settle(Pair with { Primary = Reports(VmState.Failed) }) with { Now = Now + (2 * VmPlanner.MoveTimeout) };
+
+        Settle(late).Record.Primary.ShouldNotBeNull().Stage.ShouldBe(InstanceStage.Launching);
+    }
+
+    [Fact]
+    public void A_drain_is_a_switchover() =>
+        VmPlanner.Plan(Settle(Pair with { AcceptsVms = node => node != "a" })).Switchovers.Count.ShouldBe(2);
+
+    [Fact]
+    public void A_vm_without_a_secondary_is_restarted_only_after_its_disks_have_left_the_silent_node()
+    {
+        VmInput silent = Alone with { Primary = Silent(Alone.Primary) };
+
+        Settle(silent with { Disks = Moved(1) }).Record.Primary.ShouldBe(OnA);
+        Settle(silent with { Disks = Moved(2) }).Record.Primary!.Node.ShouldBe("b");
+    }
+
+    [Fact]
+    public void A_vm_that_keeps_crashing_waits_before_it_boots_again()
+    {
+        VmRecord record = Alone.Record with { Primary = OnA with { CreationTime = Now }, PrimaryFailure = new() { Count = 3 } };
+        VmInput crashed = Settle(Alone with { Record = record, Primary = Reports(VmState.Failed) });
+
+        VmPlanner.Plan(crashed).Reason.Name.ShouldBe("BackOff");
+        VmPlanner.Plan(crashed with { Now = Now.AddSeconds(8) }).Next!.Primary.ShouldNotBeNull();
+    }
+
+    [Fact]
+    public void A_deleted_vm_is_shut_down_and_then_powered_off()
+    {
+        VmInput deleted = Settle(Pair with { IsDeleted = true });
+
+        VmPlanner.PrimaryGoal(deleted).ShouldBe(VmGoal.ShutDown);
+        VmPlanner.Plan(Settle(deleted with { Now = Now + (2 * VmPlanner.ShutdownTimeout) })).Phase.ShouldBe(VmPhase.Stopped);
+    }
+
+    [Fact]
+    public void A_failover_is_refused_if_it_has_expired_or_the_vm_is_not_protected()
+    {
+        OutcomeOf(Pair, Now).ShouldBe(RequestOutcome.Accepted);
+        OutcomeOf(Pair, Now.AddMinutes(-2)).ShouldBe(RequestOutcome.Refused);
+        OutcomeOf(Alone, Now).ShouldBe(RequestOutcome.Refused);
+
+        static RequestOutcome OutcomeOf(VmInput input, DateTimeOffset time) =>
+            Settle(input with { Request = new(VmRequest.TestFailover, time) }).Record.LastRequest!.Outcome;
+    }
+
+    [Theory]
+    [InlineData("memory: 1Gi", "memory: 1Gi\n  cpu: {cores: 9}", "spec.cpu.cores: must be at most 8 in mode Lockstep")]
+    [InlineData("volume: data", "volume: root", "spec.disks: must have different names and different volumes")]
+    [InlineData("bridge: br0", "bridge: 'br0,script=x'", "spec.networks[0].bridge: must be the name of a network interface")]
+    [InlineData("bridge: br0", "brige: br0", "did you mean bridge?")]
+    public void An_invalid_manifest_is_rejected_with_the_reason(string valid, string invalid, string reason) =>
+        Should.Throw<ManifestException>(() => VolumeManifest.ParseWithVms(Manifest.Replace(valid, invalid, StringComparison.Ordinal)))
+            .Message.ShouldContain(reason);
+
+    /// <summary>Applies the changes of the record until there are no more. The reports stay with their instances.</summary>
+    private static VmInput Settle(VmInput input)
+    {
+        for (int changes = 0; VmPlanner.Plan(input).Next is { } next; changes++)
+        {
+            changes.ShouldBeLessThan(8);
+            input = input with { Record = next, Primary = SeenAs(next.Primary), Secondary = SeenAs(next.Secondary) };
+        }
+
+        return input;
+
+        ObservedInstance SeenAs(VmInstance? instance) =>
+            instance is null ? new()
+            : instance.Token == input.Record.Primary?.Token ? input.Primary
+            : instance.Token == input.Record.Secondary?.Token ? input.Secondary
+            : new();
+    }
+
+    private static ObservedDisk Disk(string name, string primary, string secondary) =>
+        new(name) { Uid = name, Primary = primary, Secondary = secondary, IsInSync = true, IsProtected = true };
+
+    private static ObservedDisk[] Moved(int count) => [.. New.Disks.Select((disk, i) => i < count ? Disk(disk.Volume, "b", "a") : disk)];
+
+    private static ObservedInstance Reports(VmState state, long secondary = 2) =>
+        new() { Report = new() { State = state, Qemu = "11", SecondaryToken = secondary }, Hosted = new(0, HostedState.Present) };
+
+    private static ObservedInstance Silent(ObservedInstance instance) =>
+        instance with { SilentFor = TimeSpan.FromSeconds(5), AgentSilentFor = TimeSpan.FromSeconds(5) };
+}
