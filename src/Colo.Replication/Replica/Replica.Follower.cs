@@ -152,10 +152,7 @@ public sealed partial class Replica
 
         if (follower.State == FollowerState.TakenOver)
         {
-            // This copy must have every write durably before the other one is ruled out. A crash may still end the follower.
-            await secondary.DisconnectPrimaryAsync();
-            await RequireFlushedAsync(CancellationToken.None);
-            await CheckBuffersAsync(RecoveryPoint.LastCheckpoint);
+            await SecureCopyAsync(follower);
         }
 
         if (follower.State == FollowerState.TakenOver)
@@ -164,6 +161,22 @@ public sealed partial class Replica
         }
 
         return follower.State == FollowerState.TakenOver ? follower : null;
+    }
+
+    /// <summary>This copy needs every write durably before the other one is ruled out. A crash may still end the follower.</summary>
+    private async Task SecureCopyAsync(Follower follower)
+    {
+        try
+        {
+            await secondary!.DisconnectPrimaryAsync();
+            await RequireFlushedAsync(CancellationToken.None);
+            await CheckBuffersAsync(RecoveryPoint.LastCheckpoint);
+        }
+        catch (VolumeFaultException e)
+        {
+            // The promotion flushes again, and reports the fault.
+            follower.End(e.Message);
+        }
     }
 
     /// <summary>The former primary has writes that the VM never made. It must not take over again.</summary>
