@@ -52,6 +52,8 @@ public sealed class FrontNodes : IAsyncLifetime
 
     public VolumeRecord Record(string uid) => new VolumeRecordFile(Records, uid).Read().ShouldNotBeNull();
 
+    public void LoseRecord(string uid) => new VolumeRecordFile(Records, uid).Delete();
+
     public VolumeRecord Change(string uid, Func<VolumeRecord, VolumeRecord> change)
     {
         while (true)
