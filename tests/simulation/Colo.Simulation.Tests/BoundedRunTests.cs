@@ -58,6 +58,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [Theory]
     [InlineData(World.Profile.FirstPodSeed)]
     [InlineData(World.Profile.FirstFollowingSeed)]
+    [InlineData(World.Profile.FirstLockstepSeed)]
     public async Task The_first_seed_with_fronts_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
@@ -65,6 +66,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
     [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]
     [InlineData(World.Profile.FirstFreezingSeed + 10, "case:a replaced guest wakes with requests in flight")]
+    [InlineData(World.Profile.FirstLockstepSeed, "case:a VM takes over across a restart of its agent")]
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
 

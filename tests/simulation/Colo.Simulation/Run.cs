@@ -49,7 +49,8 @@ internal sealed class Run
 
         RunResult result = new(
             seed, failure, world.Trace.Hash, world.Engine.Steps, world.Engine.Elapsed,
-            world.Guests.Sum(g => g.Writes) + world.Users.Writes, world.Coverage, faults, [.. world.Trace.Last]);
+            world.Guests.Sum(g => g.Writes) + world.Users.Writes + world.Vms.Writes, world.Coverage, faults,
+            [.. world.Trace.Last]);
         await run.CleanUpAsync();
         return result;
     }
@@ -69,6 +70,7 @@ internal sealed class Run
         world.Trace.Log("no more faults");
         injector.End();
         world.Users.Calm();
+        world.Vms.Calm();
 
         // A primary may need this long to notice that its secondary's machine has restarted.
         await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
@@ -97,7 +99,8 @@ internal sealed class Run
             }
         }
 
-        if (world.HasFronts && !await world.Users.FinishAsync(watcher, Recovery))
+        if (world.HasFronts
+            && !await (world.HasVms ? world.Vms.FinishAsync(watcher, Recovery) : world.Users.FinishAsync(watcher, Recovery)))
         {
             world.Violated(new("14 recovery", $"the volume is Protected, but its user cannot write: {world.Arbiter.Record}"));
             return;
@@ -161,7 +164,9 @@ internal sealed class Run
             Bounds.Check(world, machine);
             world.Verifies.Check(machine);
             int first = dice.Below(world.Registers.Count - 64);
-            if (machine.IsRunning && !machine.Process!.IsPaused && machine.Agent!.Volume.Secondary is { } secondary)
+
+            // A secondary VM in lockstep writes to its view, and checks it by itself.
+            if (!world.HasVms && machine.IsRunning && !machine.Process!.IsPaused && machine.Agent!.Volume.Secondary is { } secondary)
             {
                 world.Own(machine.Process, world.Checkpoints.LookAsync(machine, secondary.Replica, first, 64));
             }

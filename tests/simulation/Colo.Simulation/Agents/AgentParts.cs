@@ -53,6 +53,9 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
         new(new PeerNames(new AgentOptions(), TimeProvider.System, NullLogger<PeerNames>.Instance), TimeProvider.System,
             NullLogger<ReplicationExports>.Instance);
 
+    /// <summary>Null until this process has opened a secondary.</summary>
+    public ReplicaMetadata? Metadata { get; private set; }
+
     public SimFronts Fronts => field ??= new(this);
 
     public IReplicationExports Replication => new SimExports(this);
@@ -107,6 +110,12 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
             new Attempts(new AcknowledgementChecks.Watched(device, primary.Replica, this), primary.Spec.Term, this);
     }
 
+    public Task<IGuestExport> ServeSecondaryAsync(ReplicaMetadata metadata, IReplicaFiles files, IBlockDevice disk)
+    {
+        Metadata = metadata;
+        return ServeAsync(metadata.Current.Spec, disk);
+    }
+
     public string GuestTcpUri(string uid) => "";
 
     public string NewLife() => World.NewGeneration();
@@ -120,7 +129,8 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
 
     public IReplicationObserver Observe(Role role, ReplicaObserver observer) => new SimObserver(this, role, observer);
 
-    public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) => World.Promotions.PromotedAsync(Machine, spec, served);
+    public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) =>
+        Mutant.AfterPromotionAsync(World.Promotions.PromotedAsync(Machine, spec, served), this);
 
     private void CheckOwnDisk(VolumeRecord expected, VolumeRecord next)
     {

@@ -34,9 +34,9 @@ internal sealed class SimAgent
         server = new NbdServer(
             ServerOptions(parts), new FiberExports(Fronts.Beside(parts.Exports), parts.Profile.KeepsLineage, parts.Mutant),
             time: parts.Process.Time);
-        if (parts.Profile.Users == UserKind.FollowingGuests)
+        if (parts.Profile.Users is UserKind.FollowingGuests or UserKind.Lockstep)
         {
-            Fronts.ListenForGuests();
+            Fronts.ListenForGuests(() => Volume);
         }
 
         parts.Network.Listen(parts.Process, parts.Node, ReplicationPort, stream => _ = server.Serve(stream, new NbdPeer(stream.PeerNode)));
@@ -166,6 +166,7 @@ internal sealed class SimAgent
                 parts.World.Verifies.Began(parts.Machine);
                 return Volume.Status();
             case StopRequest stop:
+                parts.Mutant.BeforeStop(Volume);
                 await Volume.StopAsync(stop.Volume.Term, stop.Failover, stop.RecoveryPoint, stop.WaitForSecondary, token);
                 return Volume.Status();
             case AttachSecondaryRequest attach:

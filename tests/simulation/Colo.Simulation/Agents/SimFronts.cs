@@ -49,11 +49,12 @@ internal sealed class SimFronts(AgentParts parts)
         Record,
         new(parts.Node, ConnectAsync, Reports, parts.Time, Log));
 
-    public void ListenForGuests()
+    public void ListenForGuests(Func<Replica> replica)
     {
         GuestNode node = new(parts.Node, gates.ServedTermOf, ConnectAsync, parts.Time, Log)
         {
             ServesAllVolumes = true,
+            ReplicaOf = _ => replica(),
             NewId = () => parts.World.NextValue(),
         };
         GuestEndpoint endpoint = new(new(Volume.Namespace, Volume.Name, SimWorld.Uid), Record, node, follows: true);

@@ -33,7 +33,7 @@ internal sealed class Attempts : WrappedDevice
 
         (int first, int count) = ((int)(offsetBytes / Medium.SectorBytes), source.Length / Medium.SectorBytes);
         int value = Content.ValueOf(source.Span[..Medium.SectorBytes], first);
-        if (term == world.Arbiter.Record!.Term && world.Users.WhyLate(value) is { } late)
+        if (term == world.Arbiter.Record!.Term && !world.HasVms && world.Users.WhyLate(value) is { } late)
         {
             world.Violated(new("13 a late request has no effect", $"write {value} reaches the primary on {parts.Node}, but {late}"));
         }

@@ -38,6 +38,12 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
     /// <summary>Called when the secondary has swapped its buffers.</summary>
     public void Closed(Machine machine, SecondaryReplica replica)
     {
+        if (replica.Follower is not null)
+        {
+            // A trigger does not come from the primary, so it proves nothing about the copy. The VM checks its view by itself.
+            return;
+        }
+
         int[] values = Content.ValuesOf(machine.Medium!.Content);
         last[machine.Node] = (replica.Epoch, values);
         atStart.Remove(machine.Node);

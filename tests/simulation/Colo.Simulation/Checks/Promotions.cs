@@ -63,6 +63,13 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         {
             registers.Reset(values, spec.Term);
         }
+        else if (machine.State is { FollowerToken: > 0 and var token } && spec.Term > Term && values is not null)
+        {
+            // The VM checks this disk against its memory.
+            world.Vms.PromotedFor(token);
+            (HasRolledBack, machine.HasLostWrites) = (true, false);
+            registers.Reset(values, spec.Term);
+        }
         else if (spec.RecoveryPoint == RecoveryPoint.LastCheckpoint && spec.Term > Term
             && (beforeResync is null || (beforeResync.Length == 0 && checkpoints.Has(machine) && !world.Forced.IsLatestAsked(spec.Term))))
         {

@@ -48,6 +48,17 @@ internal class Mutant
     /// <summary>If false, a write of the state file succeeds while the disk hangs.</summary>
     public bool WaitsForState { get; init; } = true;
 
+    /// <summary>If false, the trigger's image takes a write without a checkpoint.</summary>
+    public bool TriggersCheckpoints { get; init; } = true;
+
+    /// <summary>Called before the agent handles a call to stop or promote its replica.</summary>
+    public virtual void BeforeStop(Replica replica)
+    {
+    }
+
+    /// <summary>The promoted disk is served when the returned task completes.</summary>
+    public virtual Task AfterPromotionAsync(Task checks, AgentParts parts) => checks;
+
     /// <summary>Changes a call before the agent handles it.</summary>
     public virtual object Change(object call) => call;
 

@@ -50,6 +50,9 @@ internal static class Planted
         ["consumers-former-connection-not-cut"] = () => new Mutant { CutsFormerFront = false, FirstSeed = Profile.FirstPodSeed },
         ["revoked-token-accepted"] = () => new RevokedTokenAccepted { FirstSeed = Profile.FirstPodSeed },
         ["remote-guest-not-fenced"] = () => new Mutant { CutsRemoteGuests = false, FirstSeed = Profile.FirstFollowingSeed },
+        ["trigger-does-nothing"] = () => new Mutant { TriggersCheckpoints = false, FirstSeed = Profile.FirstLockstepSeed },
+        ["follower-not-awaited"] = () => new FollowerNotAwaited { FirstSeed = Profile.FirstLockstepSeed },
+        ["followers-token-not-raised"] = () => new TokenNotRaised { FirstSeed = Profile.FirstLockstepSeed },
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
         ["hung-disk-not-noticed"] = () => new Mutant { WaitsForState = false },
         ["deleted-without-consent"] = () => new DeletedWithoutConsent(),
@@ -101,6 +104,22 @@ internal static class Planted
 
         public override IVolumeRecordStore Wrap(IVolumeRecordStore record) =>
             new MisreadRecords(record, read => read with { Revision = newest = Math.Max(newest, read.Revision) });
+    }
+
+    /// <summary>The disk is promoted for a secondary VM that may still be loading a checkpoint.</summary>
+    private sealed class FollowerNotAwaited : Mutant
+    {
+        public override void BeforeStop(Replica replica) => replica.Secondary?.Replica.Follower?.TakeOver();
+    }
+
+    /// <summary>The promotion for a secondary VM does not fence the former primary VM.</summary>
+    private sealed class TokenNotRaised : Mutant
+    {
+        public override async Task AfterPromotionAsync(Task checks, AgentParts parts)
+        {
+            await checks;
+            await (parts.Metadata?.UpdateAsync(known => known with { FollowerToken = 0 }) ?? Task.CompletedTask);
+        }
     }
 
     /// <summary>A node may serve with any copy that it has.</summary>

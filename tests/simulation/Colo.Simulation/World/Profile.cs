@@ -12,6 +12,9 @@ internal enum UserKind
 
     /// <summary>A guest on any node, whose connection follows the primary.</summary>
     FollowingGuests,
+
+    /// <summary>A VM whose secondary VM follows through the trigger, and takes over.</summary>
+    Lockstep,
 }
 
 /// <summary>The configuration of volume, guest and cluster, drawn from the seed.</summary>
@@ -25,6 +28,10 @@ internal sealed record Profile
 
     /// <summary>From this seed on, a replaced guest may be frozen instead of dead. Earlier seeds are known to find planted bugs.</summary>
     public const int FirstFreezingSeed = 910;
+
+    /// <summary>The seeds from here to <see cref="LastLockstepSeed"/> have a VM in lockstep, whatever their last digits.</summary>
+    public const int FirstLockstepSeed = 100_000;
+    public const int LastLockstepSeed = 999_999;
 
     public required UserKind Users { get; init; }
 
@@ -93,6 +100,7 @@ internal sealed record Profile
         {
             Users = (seed % 1000) switch
             {
+                _ when seed is >= FirstLockstepSeed and <= LastLockstepSeed => UserKind.Lockstep,
                 >= FirstFollowingSeed => UserKind.FollowingGuests,
                 >= FirstPodSeed => UserKind.Pods,
                 _ => UserKind.LocalGuests,
@@ -120,6 +128,9 @@ internal sealed record Profile
             VerifyBytesPerSecond = Dice.For(seed, "verify").Chance(0.5) ? 0 : 400 << 10,
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
+        drawn = drawn.Users == UserKind.Lockstep
+            ? drawn with { IsLatestWrite = true, CheckpointInterval = null, DiskBytes = 512 << 10 }
+            : drawn;
         return drawn.IsLatestWrite && dice.Chance(0.4) ? drawn with { CheckpointInterval = null } : drawn;
     }
 }

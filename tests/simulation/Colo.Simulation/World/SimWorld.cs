@@ -43,7 +43,7 @@ internal sealed class SimWorld : IDisposable
         Promotions = new(this, Registers, Checkpoints);
         Machines = [.. Profile.Nodes.Select(n => new Machine(n))];
         Guests = [.. Machines.Select(m => new Guest(this, m))];
-        Users = new(this);
+        (Users, Vms) = (new(this), new(this));
         Volume = new ReplicatedVolume
         {
             Metadata = new ObjectMetadata { Name = "disk", Namespace = "simulated", Uid = Uid },
@@ -130,6 +130,11 @@ internal sealed class SimWorld : IDisposable
     /// <summary>They run instead of the guests, if the profile says so.</summary>
     public FrontUsers Users { get; }
 
+    /// <summary>They run instead of the guests and the users, if the profile says so.</summary>
+    public LockstepVms Vms { get; }
+
+    public bool HasVms => Profile.Users == UserKind.Lockstep;
+
     public bool HasFronts => Profile.Users != UserKind.LocalGuests;
 
     public ReplicatedVolume Volume { get; private set; }
@@ -186,7 +191,7 @@ internal sealed class SimWorld : IDisposable
         if (HasFronts)
         {
             SimProcess scheduler = NewProcess("scheduler");
-            Own(scheduler, Users.RunAsync(scheduler));
+            Own(scheduler, HasVms ? Vms.RunAsync(scheduler) : Users.RunAsync(scheduler));
             return;
         }
 
