@@ -77,6 +77,11 @@ under_load() {
   wait $! || fail "$1 failed"
 }
 
+measure() {
+  echo "  pauses of checkpoints: $(for _ in {1..9}; do vm checkpoint.lastPause && sleep 1; done | xargs)"
+  ps -e -o rss=,args= | awk '/ -[a]ccel / { printf "  memory of the %s: %d MiB\n", /-incoming/ ? "secondary" : "primary", $1 / 1024 }'
+}
+
 wait_until() {
   local end=$((SECONDS + 180))
   until [[ $(vm "$1") == true ]]; do ((SECONDS < end)) && sleep 1 || return 1; done
@@ -118,6 +123,10 @@ boot=$answer
 store_while fewer_than 50
 done_ "$records records, each answered after an fsync in the guest"
 
+step "Measure the pair"
+under_load measure
+done_ "with $COLO_VM_ACCELERATOR and 128 MiB"
+
 for ((round = 1; round <= rounds; round++)); do
   role=$( ((round % 2)) && echo primary || echo secondary)
   node=$(vm "record.$role.node")
@@ -132,8 +141,8 @@ for ((round = 1; round <= rounds; round++)); do
   step "Bring $node back, and protect the VM again"
   local_ start-agent "$node" >/dev/null
   under_load wait_until 'phase == "Protected"'
+  done_ "clients waited $longest ms at most. $(vm message)"
   store_while fewer_than $((records + 20))
-  done_ "$(vm message)"
 done
 
 step "Shut the guest down, and check its disk"

@@ -148,7 +148,7 @@ internal sealed partial class Keeper
         {
             Enter(VmState.Protected);
         }
-        else if (await lockstep.CopiedBytesAsync(token) is var copied && copied != copiedBytes)
+        else if (await lockstep.AdvanceCopyAsync(token) is var copied && copied != copiedBytes)
         {
             (copiedBytes, progressAt) = (copied, Stopwatch.GetTimestamp());
         }

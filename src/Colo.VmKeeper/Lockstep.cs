@@ -26,6 +26,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
     private const long CopyBytesPerSecond = 10L << 30;
 
+    /// <summary>auto-converge slows down a guest that changes its memory faster than it is copied.</summary>
+    private static readonly string[] Capabilities = ["return-path", "x-colo", "auto-converge", "pause-before-switchover", "events"];
+
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
@@ -63,7 +66,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         return endpoint;
     }
 
-    /// <summary>On the primary. From here on the guest's packets are held until the secondary has answered alike.</summary>
+    /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
     public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
     {
         if (!IPAddress.TryParse(secondary.Address, out _) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
@@ -78,16 +81,18 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         {
             // Only with reconnect-ms does QEMU connect in the background. Otherwise an unreachable node would stop the VM.
             string id = $"{Peer}{(at % 2 == 0 ? "input" : "output")}{at / 2}";
-            await AddSocketAsync(id, Tcp(secondary.Address, port), new() { ["server"] = false, ["reconnect-ms"] = 1000, ["tls-creds"] = Key }, token);
+            JsonObject settings = new() { ["server"] = false, ["reconnect-ms"] = 1000, ["tls-creds"] = Key };
+            await AddSocketAsync(id, Tcp(secondary.Address, port), settings, token);
         }
 
         await UntilAsync(
             async () => !(await DescribeSocketsAsync(token))
-                .Any(s => s.Key.StartsWith(Peer, StringComparison.Ordinal) && s.Value.StartsWith("disconnected:", StringComparison.Ordinal)),
+                .Any(s => s.Key.StartsWith(Peer, StringComparison.Ordinal)
+                    && s.Value.StartsWith("disconnected:", StringComparison.Ordinal)),
             ConnectTimeout, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
-            await CompareAsync(i, token);
+            await AddComparisonAsync(i, token);
         }
 
         await monitor.RunAsync("migrate", new() { ["uri"] = UriOf(secondary.Address, secondary.MigrationPort) }, token);
@@ -100,10 +105,25 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     public async Task<bool> HasBegunAsync(CancellationToken token) =>
         await IsInColoAsync(token) && (bool)(await monitor.RunAsync("query-status", null, token))["running"]!;
 
+    /// <summary>
+    /// QEMU stops the VM for the last part of the copy. Only then do the guest's packets begin to be held, so that the pause of its clients
+    /// does not grow with the copy.
+    /// </summary>
+    /// <returns>The number of bytes that were copied so far.</returns>
     /// <exception cref="IOException">The copy has failed.</exception>
-    public async Task<long> CopiedBytesAsync(CancellationToken token)
+    public async Task<long> AdvanceCopyAsync(CancellationToken token)
     {
         JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
+        if ((string?)migration["status"] == "pre-switchover")
+        {
+            for (int i = 0; i < machine.Networks.Count; i++)
+            {
+                await AddFiltersAsync(i, token);
+            }
+
+            await monitor.RunAsync("migrate-continue", new() { ["state"] = "pre-switchover" }, token);
+        }
+
         return IsOver(migration)
             ? throw new IOException($"the memory could not be copied: {migration["error-desc"] ?? migration["status"]}")
             : (long?)migration["ram"]?["transferred"] ?? 0;
@@ -174,17 +194,12 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     {
         PrivateFile.Replace(Path.Combine(directory.Qemu, "keys.psk"), $"qemu:{key}\n");
         await AddObjectAsync("tls-creds-psk", Key, new() { ["dir"] = ".", ["endpoint"] = side }, token);
-        JsonNode[] capabilities =
-            [.. ((string[])["return-path", "x-colo", "auto-converge"]).Select(name => new JsonObject { ["capability"] = name, ["state"] = true })];
+        JsonNode[] capabilities = [.. Capabilities.Select(name => new JsonObject { ["capability"] = name, ["state"] = true })];
         await monitor.RunAsync("migrate-set-capabilities", new() { ["capabilities"] = new JsonArray(capabilities) }, token);
         await monitor.RunAsync("migrate-set-parameters", new() { ["tls-creds"] = Key, ["max-bandwidth"] = CopyBytesPerSecond }, token);
     }
 
-    /// <summary>
-    /// The new filters come after the rewriter of an earlier takeover, on the guest's side. The secondary is a copy of the guest, so it
-    /// must receive what the guest receives.
-    /// </summary>
-    private async Task CompareAsync(int i, CancellationToken token)
+    private async Task AddComparisonAsync(int i, CancellationToken token)
     {
         // The comparison is no filter. Two local sockets lead the guest's packets to it and back.
         foreach (string name in (string[])[$"held{i}", $"released{i}"])
@@ -202,6 +217,14 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["iothread"] = $"{Pair}thread{i}",
         };
         await AddObjectAsync("colo-compare", $"{Pair}compare{i}", compare, token);
+    }
+
+    /// <summary>
+    /// The new filters come after the rewriter of an earlier takeover, on the guest's side. The secondary is a copy of the guest, so it
+    /// must receive what the guest receives.
+    /// </summary>
+    private async Task AddFiltersAsync(int i, CancellationToken token)
+    {
         await AddFilterAsync("filter-mirror", $"{Pair}filter-mirror{i}", i, "tx", ("outdev", $"{Peer}input{i}"), token);
         await AddFilterAsync("filter-redirector", $"{Pair}filter-release{i}", i, "rx", ("indev", $"{Pair}released{i}-server"), token);
         await AddFilterAsync("filter-redirector", $"{Pair}filter-hold{i}", i, "rx", ("outdev", $"{Pair}held{i}-server"), token);
@@ -258,11 +281,13 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     {
         settings["addr"] = address;
         settings["nodelay"] = (string?)address["type"] == "inet";
-        return monitor.RunAsync("chardev-add", new() { ["id"] = id, ["backend"] = new JsonObject { ["type"] = "socket", ["data"] = settings } }, token);
+        JsonObject backend = new() { ["type"] = "socket", ["data"] = settings };
+        return monitor.RunAsync("chardev-add", new() { ["id"] = id, ["backend"] = backend }, token);
     }
 
     /// <param name="queue">tx: packets for the guest. rx: packets of the guest.</param>
-    private Task<JsonNode> AddFilterAsync(string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token) =>
+    private Task<JsonNode> AddFilterAsync(
+        string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token) =>
         AddObjectAsync(type, id, new() { ["netdev"] = $"net{network}", ["queue"] = queue, [device.Name] = device.Id }, token);
 
     private Task<JsonNode> AddObjectAsync(string type, string id, JsonObject properties, CancellationToken token)
@@ -296,9 +321,11 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     }
 
     private static IEnumerable<string> NamesIn(JsonNode list, string field, string prefix) => list.AsArray()
-        .Select(item => (string)item![field]!).Where(name => name.StartsWith(prefix, StringComparison.Ordinal)).Order(StringComparer.Ordinal);
+        .Select(item => (string)item![field]!).Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
+        .Order(StringComparer.Ordinal);
 
-    private static bool IsOver(JsonNode migration) => (string?)migration["status"] is null or "none" or "completed" or "failed" or "cancelled";
+    private static bool IsOver(JsonNode migration) =>
+        (string?)migration["status"] is null or "none" or "completed" or "failed" or "cancelled";
 
     private static JsonObject Tcp(string address, int port) =>
         new() { ["type"] = "inet", ["data"] = new JsonObject { ["host"] = address, ["port"] = $"{port}" } };

@@ -44,7 +44,7 @@ internal sealed class QemuProcess : IDisposable
     /// <summary>Two instances can run in lockstep only if this is equal.</summary>
     public string Build => $"{version} with {accelerator}";
 
-    /// <summary>Completes when the lockstep fails or QEMU ends.</summary>
+    /// <summary>Completes when the copy changes its state, the lockstep fails, or QEMU ends.</summary>
     public Task News => Task.WhenAny(Volatile.Read(ref news).Task, monitor is { Closed.IsCompleted: false } ? monitor.Closed : news.Task);
 
     public bool HasEnded => monitor is { Closed.IsCompleted: true } || Paths.Exists(PathOf("exit-code"));
@@ -199,8 +199,13 @@ internal sealed class QemuProcess : IDisposable
                 break;
             case "COLO_EXIT" when reason == "error":
                 hasLostLockstep = true;
-                Interlocked.Exchange(ref news, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+                Announce();
+                break;
+            case "MIGRATION":
+                Announce();
                 break;
         }
     }
+
+    private void Announce() => Interlocked.Exchange(ref news, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
 }

@@ -1,5 +1,6 @@
-using System.Diagnostics;
 using System.Net.Sockets;
+using System.Text;
+using Microsoft.Win32.SafeHandles;
 
 namespace Colo.VmKeeper;
 
@@ -26,10 +27,10 @@ internal static class SerialConsole
         }
 
         // Console's own streams would read whole lines.
-        await using FileStream input = new(new Microsoft.Win32.SafeHandles.SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0);
+        await using FileStream input = new(new SafeFileHandle(0, ownsHandle: false), FileAccess.Read, bufferSize: 0);
         await using Stream output = Console.OpenStandardOutput();
         await using NetworkStream guest = new(socket);
-        await output.WriteAsync(System.Text.Encoding.UTF8.GetBytes(QemuProcess.ReadEnd(Path.Combine(directory, "console.log"), ShownLogBytes)));
+        await output.WriteAsync(Encoding.UTF8.GetBytes(QemuProcess.ReadEnd(Path.Combine(directory, "console.log"), ShownLogBytes)));
         await Console.Error.WriteLineAsync("\nConnected to the serial port. Ctrl-] leaves.");
         await SetTerminalAsync("raw", "-echo");
         await Task.WhenAny(guest.CopyToAsync(output), Task.Run(() => SendKeysAsync(input, guest)));
@@ -50,10 +51,7 @@ internal static class SerialConsole
         if (!Console.IsInputRedirected)
         {
             // .NET resets the terminal when a child that shares it exits, so this child gets the terminal by its name.
-            string terminal = new FileInfo("/proc/self/fd/0").LinkTarget!;
-            ProcessStartInfo stty = new("stty", ["-F", terminal, .. settings]) { RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true };
-            using Process process = Process.Start(stty)!;
-            await process.WaitForExitAsync();
+            await Tool.RunAsync("stty", ["-F", new FileInfo("/proc/self/fd/0").LinkTarget!, .. settings], CancellationToken.None);
         }
     }
 }

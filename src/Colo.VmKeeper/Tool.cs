@@ -5,7 +5,7 @@ namespace Colo.VmKeeper;
 
 internal static class Tool
 {
-    /// <summary>The programs only print a version or change a network interface.</summary>
+    /// <summary>The programs only print a version, or change a network interface or a terminal.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     /// <returns>The program's output.</returns>
@@ -14,8 +14,13 @@ internal static class Tool
     {
         try
         {
-            using Process process =
-                Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+            using Process process = Process.Start(new ProcessStartInfo(program, arguments)
+            {
+                UseShellExecute = false,
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            })!;
             string[] texts = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(token), process.StandardError.ReadToEndAsync(token))
                 .WaitAsync(Timeout, token);
             await process.WaitForExitAsync(token);

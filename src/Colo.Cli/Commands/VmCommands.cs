@@ -114,12 +114,12 @@ internal static class VmCommands
     private static Command KillNode()
     {
         Argument<string> node = new("node") { Description = "node-a or node-b" };
-        Command command = new("kill-node", "Kill a node's agent and VMs at once. `coloctl local start-agent` brings the node back") { node };
+        Command command =
+            new("kill-node", "Kill a node's agent and VMs at once. `coloctl local start-agent` brings the node back") { node };
         command.SetAction((parsed, _) =>
         {
             (LocalLayout layout, LocalState state, AgentProcess agent) = AgentCommands.Find(parsed, parsed.GetValue(node)!);
-            BackgroundProcess.KillGroups(
-                [.. VmProcesses.Find(layout, [agent.Node], state.Vms).SelectMany(vm => vm.Pids), .. agent.Pid is { } pid ? [pid] : Array.Empty<int>()]);
+            agent.KillWithVms(state);
             System.Console.WriteLine($"{agent.Node} is dead");
             return Task.CompletedTask;
         });
@@ -142,7 +142,8 @@ internal static class VmCommands
     private static Argument<string?> Name() =>
         new("vm") { Description = "Name of the VM (optional if there is only one)", Arity = ArgumentArity.ZeroOrOne };
 
-    private static async Task<IReadOnlyList<ProtectedVirtualMachine>> SendAsync(LocalLayout layout, ControlRequest request, CancellationToken token) =>
+    private static async Task<IReadOnlyList<ProtectedVirtualMachine>> SendAsync(
+        LocalLayout layout, ControlRequest request, CancellationToken token) =>
         await new ControlClient(layout).SendAsync(request, token) is var reply && reply.Done
             ? reply.Vms
             : throw new CommandException(ExitCode.Usage, reply.Message);

@@ -80,5 +80,10 @@ public sealed class AgentProcess
 
     public Task<bool> StopAsync(CancellationToken token) => process.StopAsync(StopTimeout, token);
 
+    /// <summary>Kills all processes of the node in one step.</summary>
+    public void KillWithVms(LocalState state) =>
+        BackgroundProcess.KillGroups(
+            VmProcesses.Find(layout, [Node], state.Vms).SelectMany(vm => vm.Pids).Concat(new[] { Pid }.OfType<int>()));
+
     public Task<bool> KillAsync(CancellationToken token) => process.KillAsync(token);
 }

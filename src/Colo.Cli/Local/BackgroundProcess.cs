@@ -106,7 +106,8 @@ public sealed class BackgroundProcess(string pidFile, string logFile)
         // A process that has just started may not lead its group yet.
         if (pids.SelectMany(pid => new[] { $"-{pid}", $"{pid}" }).ToArray() is [_, ..] targets)
         {
-            using Process kill = Process.Start(new ProcessStartInfo("kill", ["-KILL", "--", .. targets]) { RedirectStandardError = true })!;
+            ProcessStartInfo info = new("kill", ["-KILL", "--", .. targets]) { RedirectStandardError = true, UseShellExecute = false };
+            using Process kill = Process.Start(info)!;
             kill.WaitForExit();
         }
     }

@@ -3,8 +3,8 @@ using Colo.Control;
 namespace Colo.Cli.Local;
 
 /// <summary>
-/// The local control plane: one loop per volume and VM, the request server, and the optional restart of agents. It may be killed at any time,
-/// because its state is in state.json, the records and the agents.
+/// The local control plane: one loop per volume and VM, the request server, and the optional restart of agents. It may be killed at any
+/// time, because its state is in state.json, the records and the agents.
 /// </summary>
 public sealed class ControlLoop : IDisposable
 {

@@ -95,9 +95,9 @@ public sealed class VmLoop(
     public bool AcceptsVms(string node) => true;
 
     public IReadOnlyList<HostedInstance> Instances() =>
-    [
-        .. Processes.Select(p => p.HasEnded ? new HostedInstance(p.Token, HostedState.Ended, p.EndReason) : new(p.Token, HostedState.Present)),
-    ];
+        [.. Processes.Select(p => p.HasEnded
+            ? new HostedInstance(p.Token, HostedState.Ended, p.EndReason)
+            : new(p.Token, HostedState.Present))];
 
     public Task StoreRecordAsync(VmStatus next, CancellationToken token)
     {

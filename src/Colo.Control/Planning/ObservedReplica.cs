@@ -65,7 +65,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the unreadable data that blocks the resync, and the remedy. Otherwise empty.</summary>
     public string ResyncObstacle { get; init; } = "";
 
-    /// <summary>Primary: its resync rate limit, or 0 for none. Used only if its agent is too old to report a hash of its settings.</summary>
+    /// <summary>Primary: its resync rate limit, or 0 for none. Used only if its agent is too old to report a settings hash.</summary>
     public long? ResyncBytesPerSecond { get; init; }
 
     /// <summary>The <see cref="ReplicaSettings.Hash"/> that the replica last received. Null for an older agent.</summary>

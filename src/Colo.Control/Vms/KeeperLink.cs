@@ -85,7 +85,8 @@ internal sealed class KeeperLink : IAsyncDisposable
         next.SeenVersion = report?.Version ?? 0;
         try
         {
-            VmReport answer = await agents.Client(node).SyncVmAsync(next, deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token);
+            VmReport answer =
+                await agents.Client(node).SyncVmAsync(next, deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token);
             ReportCheck.Require(answer);
             bool isNews = answer.Version != next.SeenVersion || silentSince is not null;
             lock (guard)

@@ -255,7 +255,7 @@ public static class VmPlanner
         bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
         return input.WantsToRun && !isEvicted ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
-            : Change(record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The guest is requested to shut down"));
+            : Change(record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The power button is pressed"));
     }
 
     /// <summary>The first half of a failover that no volume has begun by itself.</summary>
@@ -340,7 +340,8 @@ public static class VmPlanner
         if (record.Secondary is { } secondary)
         {
             return secondary.Stage != InstanceStage.InSync
-                    ? NotProtected("StartingSecondary", $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
+                    ? NotProtected(
+                        "StartingSecondary", $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
                 : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
                     ? NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} does not follow")
                 : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}");
@@ -421,7 +422,7 @@ public static class VmPlanner
         Image = input.Image,
         Cpu = input.Spec.Cpu,
         Memory = input.Spec.Memory,
-        Disks = [.. input.Spec.Disks.Zip(input.Disks, (spec, seen) => new VmDisk { Name = spec.Name, Volume = spec.Volume, Uid = seen.Uid })],
+        Disks = [.. input.Spec.Disks.Zip(input.Disks, (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid })],
         Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
     };
 

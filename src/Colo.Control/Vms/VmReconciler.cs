@@ -180,7 +180,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Reason = plan.Reason.Name,
             Message = plan.Reason.Message,
             Record = input.Record,
-            Checkpoint = input.Record.Secondary is not null && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
+            Checkpoint = input.Record.Secondary is not null
+                && input.Primary.Report is { State: VmState.Protected, LastPause: { } pause } seen
                 ? new() { Sequence = seen.Checkpoints, LastPause = new(pause.ToTimeSpan()) }
                 : null,
             Conditions =
@@ -197,8 +198,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Status = holds ? "True" : "False",
             Reason = reason.Name,
             Message = reason.Message,
-            LastTransitionTime = vm.Status?.Conditions.FirstOrDefault(c => c.Type == type && c.Status == "True" == holds)?.LastTransitionTime
-                ?? input.Now,
+            LastTransitionTime =
+                vm.Status?.Conditions.FirstOrDefault(c => c.Type == type && (c.Status == "True") == holds)?.LastTransitionTime ?? input.Now,
             ObservedGeneration = vm.Metadata.Generation,
         };
     }

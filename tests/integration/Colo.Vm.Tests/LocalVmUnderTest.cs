@@ -9,8 +9,8 @@ namespace Colo.Vm.Tests;
 /// <summary>A VM of `coloctl local` with real agents, keepers and QEMUs. Its guest is the boot sector of counter.s.</summary>
 internal sealed class LocalVmUnderTest : IAsyncDisposable
 {
-    private static readonly Lazy<Task<string>> Qemu =
-        new(async () => (await Tool.RunAsync(Path.Combine(Built.Repository, "eng/qemu.sh"), [], TimeSpan.FromMinutes(10))).EnsureSuccess().Trim());
+    private static readonly Lazy<Task<string>> Qemu = new(async () =>
+        (await Tool.RunAsync(Path.Combine(Built.Repository, "eng/qemu.sh"), [], TimeSpan.FromMinutes(10))).EnsureSuccess().Trim());
 
     private readonly TempDirectory directory = new();
     private readonly LocalLayout layout;
@@ -59,10 +59,11 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         await using RunningTool up = Start("vm", "up", "-f", PathOf("vm.yaml"));
         await Eventually.TrueAsync(
             () => up.Error.Contains("counter: ", StringComparison.Ordinal) || up.Process.HasExited, "`up` has applied the manifest");
+        up.Error.ShouldContain("counter: ");
 
         // The control loop is no child of this process any more.
         await up.DisposeAsync();
-        await UntilAsync(status => status.Record.Primary is not null, $"the VM is placed\n{up.Error}");
+        await UntilAsync(status => status.Record.Primary is not null, "the VM is placed");
     }
 
     public async Task UntilAsync(Func<VmStatus, bool> condition, string what)
@@ -100,8 +101,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public void KillNode(string node)
     {
         LocalState state = LocalState.LoadRequired(layout);
-        int agent = new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).Pid!.Value;
-        BackgroundProcess.KillGroups([.. VmProcesses.Find(layout, [node], state.Vms).SelectMany(p => p.Pids), agent]);
+        new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).KillWithVms(state);
     }
 
     public void KillKeeper(VmInstance instance)

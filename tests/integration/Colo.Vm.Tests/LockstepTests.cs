@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Vm.Tests;
 
-/// <summary>The guest prints B when it boots, and X if its disk differs from its memory. eng/demo-vm.sh tests TCP with a Linux guest.</summary>
+/// <summary>The guest prints B when it boots, and X if its disk differs from its memory. eng/demo-vm.sh tests TCP.</summary>
 public sealed class LockstepTests
 {
     private const string Lockstep = "mode: Lockstep";
@@ -71,7 +71,7 @@ public sealed class LockstepTests
 
         (VmInstance primary, string other) = (vm.Primary, vm.Secondary.Node);
         vm.KillNode(other);
-        await vm.UntilAsync(status => status.Message.StartsWith("Not protected: needs a second node", StringComparison.Ordinal), "it is alone");
+        await vm.UntilAsync(status => status.Reason == "NeedsSecondNode", "it is alone");
         await vm.UntilGuestCountsAsync(primary);
         await vm.RunAsync("start-agent", other);
         await vm.UntilProtectedAsync();
@@ -83,7 +83,7 @@ public sealed class LockstepTests
     }
 
     [Theory, Trait("Run", "faults")]
-    [InlineData("the nodes have different QEMU builds", """[[ $1 != --version || $(</proc/$PPID/cmdline) != *node-b* ]] || exec echo 11.9""", "[]")]
+    [InlineData("different QEMU builds", """if grep -q node-b /proc/$PPID/cmdline; then exec echo 11.9; fi""", "[]")]
     [InlineData("the network lan is not available", "", "[{name: lan, bridge: missing}]")]
     [InlineData("cannot set up guest memory", """[[ $* != *-incoming* ]] || set -- "${@/16777216B/900T}" -cpu qemu64,phys-bits=52""", "[]")]
     public async Task A_vm_whose_secondary_cannot_run_runs_unprotected_and_says_why(string reason, string changeArguments, string networks)
@@ -99,7 +99,7 @@ public sealed class LockstepTests
 
     private static async Task RequireTakeoverAsync(LocalVmUnderTest vm, VmInstance secondary)
     {
-        await vm.UntilAsync(status => status.Record is { Failover: null, Primary.Node: var node } && node == secondary.Node, "the VM has moved");
+        await vm.UntilAsync(s => s.Record.Failover is null && s.Record.Primary?.Node == secondary.Node, "the VM has moved");
         vm.Primary.Token.ShouldBe(secondary.Token, vm.Logs());
         await vm.UntilGuestCountsAsync(secondary);
         vm.ConsoleOf(secondary).ShouldNotContain("X");

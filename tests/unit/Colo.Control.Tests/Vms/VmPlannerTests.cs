@@ -55,7 +55,7 @@ public sealed class VmPlannerTests
 
     [Fact]
     public void No_secondary_starts_on_a_cordoned_node() =>
-        VmPlanner.Plan(Alone with { AcceptsVms = node => node != "b" }).Reason.Message.ShouldStartWith("Not protected: needs a second node");
+        VmPlanner.Plan(Alone with { AcceptsVms = node => node != "b" }).Reason.Name.ShouldBe("NeedsSecondNode");
 
     [Fact]
     public void Disks_on_different_nodes_leave_the_vm_unprotected() =>
