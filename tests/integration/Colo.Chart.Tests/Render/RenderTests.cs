@@ -120,6 +120,21 @@ public sealed class RenderTests
     }
 
     [Fact]
+    public async Task The_values_of_VMs_reach_the_operator()
+    {
+        IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
+            ColoChart.Newest, "--set", "image.repository=r/colo,image.tag=v7,agent.runDirectory=/run/x",
+            "--set", "imagePullSecrets[0].name=a,imagePullSecrets[1].name=b", "--set", "vm.enabled=true,vm.allowedBridges={br0,br1}",
+            "--set", "vm.kvmResource=d.io/kvm,vm.tunResource=d.io/tun,vm.priorityClassName=high");
+        manifests.Single(m => m.Kind == "Deployment").Arguments.Where(a => a.StartsWith("--vm-", StringComparison.Ordinal)).ShouldBe(
+        [
+            "--vm-image=r/colo-vm:v7", "--vm-image-pull-policy=IfNotPresent", "--vm-image-pull-secrets=a,b",
+            "--vm-socket-directory=/run/x/sockets", "--vm-accelerator=auto", "--vm-allowed-bridges=br0,br1", "--vm-kvm-resource=d.io/kvm",
+            "--vm-tun-resource=d.io/tun", "--vm-priority-class=high",
+        ]);
+    }
+
+    [Fact]
     public async Task A_digest_wins_over_a_tag()
     {
         string digest = "sha256:" + new string('a', 64);

@@ -1,0 +1,59 @@
+using System.Text.Json.Nodes;
+using Colo.Contracts;
+using Colo.Operator.Options;
+using Colo.Operator.Vms;
+using Colo.Testing;
+
+namespace Colo.Operator.Tests.Vms;
+
+public sealed class VmPodManifestTests
+{
+    [Theory]
+    [InlineData("auto", "", "", true, false)]
+    [InlineData("tcg", "", "", false, true)]
+    [InlineData("kvm", "example.com/kvm", "", false, true)]
+    [InlineData("auto", "example.com/kvm", "example.com/tun", false, false)]
+    public void A_pod_is_privileged_only_for_KVM_without_a_device_plugin(
+        string accelerator, string kvm, string tun, bool isPrivileged, bool mountsTun)
+    {
+        JsonNode spec = Pod(new() { Accelerator = accelerator, KvmResource = kvm, TunResource = tun })["spec"]!;
+        foreach (JsonNode container in new[] { spec["initContainers"]![0]!, spec["containers"]![0]! })
+        {
+            ((bool?)container["securityContext"]!["privileged"] ?? false).ShouldBe(isPrivileged);
+            container["volumeMounts"]!.AsArray().Any(mount => (string?)mount!["mountPath"] == "/dev/net/tun").ShouldBe(mountsTun);
+            container["resources"]!["limits"]!.AsObject().Select(limit => limit.Key)
+                .ShouldBe(new[] { "memory", kvm, tun }.Where(name => name.Length > 0));
+        }
+    }
+
+    [Fact]
+    public void Networks_of_Multus_come_from_the_namespace_of_the_VM_and_need_no_host_network()
+    {
+        JsonNode pod = Pod(new());
+        ((string?)pod["metadata"]!["annotations"]!["k8s.v1.cni.cncf.io/networks"]).ShouldBe("tenant/lan@net1,tenant/dmz@net2");
+        ((bool?)pod["spec"]!["hostNetwork"]).ShouldBe(false);
+    }
+
+    [Fact]
+    public async Task The_container_of_QEMU_survives_SIGTERM_and_ends_with_its_code_and_errors()
+    {
+        using TempDirectory sockets = new();
+        string[] command =
+            [.. Pod(new() { SocketDirectory = sockets.Path })["spec"]!["containers"]![0]!["command"]!.AsArray().Select(a => (string)a!)];
+        Directory.CreateDirectory(command[^1]);
+        await File.WriteAllTextAsync(Path.Combine(command[^1], "command"), "kill -TERM $PPID; echo no such CPU >&2; exit 3");
+        ToolResult ended = await Tool.RunAsync(command[0], command[1..]);
+        (ended.ExitCode, ended.Error.Trim()).ShouldBe((3, "no such CPU"));
+    }
+
+    private static JsonNode Pod(VmOptions options)
+    {
+        VmMachine machine = new()
+        {
+            Networks =
+                [new() { Name = "a", NetworkAttachmentDefinition = "lan" }, new() { Name = "b", NetworkAttachmentDefinition = "dmz" }],
+        };
+        ObjectMetadata vm = new() { Name = "erp", Namespace = "tenant", Uid = "0123456789" };
+        return new VmPodManifest(options, vm, new() { Node = "a", Token = 1 }, machine).ToJson(isSecondary: false, nodeUid: null);
+    }
+}
