@@ -12,7 +12,7 @@ public sealed record ReplicatedVolumeSpec
     [Bounds(Max = VolumeRules.MaxSize)]
     public required ByteQuantity Size { get; init; }
 
-    /// <summary>How your VM management uses the disk. ColoOperator starts no VM and saves no VM state.</summary>
+    /// <summary>How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
     /// <summary>Name of the storage pool that holds the replica on each node.</summary>
