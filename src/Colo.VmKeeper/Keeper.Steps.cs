@@ -21,7 +21,7 @@ internal sealed partial class Keeper
 
     private VmMachine Machine => own.Machine!;
 
-    private VmDisks Disks => new(Machine, options.SocketDirectory, directory, options.Token);
+    private VmDisks Disks => field ??= new(Machine, options.SocketDirectory, directory, options.Token);
 
     private VmNetworks Networks => new(Machine, options.VmUid, options.Token);
 
@@ -39,14 +39,20 @@ internal sealed partial class Keeper
                 return;
         }
 
-        Disks.LinkSockets();
-        qemu.TrimConsoleLog();
+        KeepDirectory(step);
         if (own.State == VmState.Starting)
         {
             qemu.Start(QemuArguments.Of(Machine, own.IsSecondary, options.Token, Networks));
         }
 
         Lockstep lockstep = new(await qemu.ConnectAsync(token), Machine, directory);
+        if (own is { IsSecondary: true, State: VmState.Listening or VmState.Following or VmState.Isolated }
+            && step != KeeperStep.TakeOver && await Disks.FindLossAsync(token) is { } loss)
+        {
+            Enter(VmState.Failed, loss);
+            return;
+        }
+
         await (step switch
         {
             KeeperStep.GoLive or KeeperStep.Supervise => SuperviseAsync(lockstep.Monitor, token),
@@ -62,12 +68,24 @@ internal sealed partial class Keeper
         });
     }
 
+    /// <summary>A failure here is no reason to give up the VM.</summary>
+    private void KeepDirectory(KeeperStep step)
+    {
+        try
+        {
+            qemu.TrimConsoleLog();
+            Disks.LinkSockets();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            log.StepFailed(step, e.Message);
+        }
+    }
+
     private async Task StartAsync(VmMachine machine, bool isSecondary, CancellationToken token)
     {
         if (isSecondary)
         {
-            qemu.RequireLockstep();
-
             // A primary runs without a missing network. A secondary that lacks it would be useless.
             await new VmNetworks(machine, options.VmUid, options.Token).PrepareAsync(token);
             new VmDisks(machine, options.SocketDirectory, directory, options.Token).CreateScratchImages();
@@ -79,6 +97,7 @@ internal sealed partial class Keeper
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)
     {
         string problem = "";
+        isConnected &= !Networks.HasLostBridge;
         try
         {
             if (!isConnected)
@@ -122,6 +141,7 @@ internal sealed partial class Keeper
 
     private async Task ListenAsync(Lockstep lockstep, CancellationToken token)
     {
+        qemu.RequireLockstep();
         VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, token);
         Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
@@ -171,6 +191,12 @@ internal sealed partial class Keeper
             return;
         }
 
+        if (Networks.HasLostBridge || qemu.HasDiskError)
+        {
+            // Only a VM that runs alone repairs and reports these.
+            throw new IOException(qemu.HasDiskError ? "a disk of the primary VM has failed" : "the primary VM has lost a bridge");
+        }
+
         TimeSpan interval = current.CheckpointInterval.ToTimeSpan();
         TimeSpan limit = (interval > appliedInterval ? interval : appliedInterval) + current.HeartbeatTimeout.ToTimeSpan();
         if (qemu.Checkpoints != seenCheckpoints)
@@ -190,6 +216,9 @@ internal sealed partial class Keeper
     private async Task EndProtectionAsync(Lockstep lockstep, CancellationToken token)
     {
         Enter(VmState.Separating);
+
+        // The packets that were held leave in a moment. If this fails, the next step reports it.
+        await Task.WhenAny(isConnected ? Task.CompletedTask : Networks.ConnectAsync(token));
         await lockstep.ContinueAsPrimaryAsync(token);
         Enter(VmState.Running);
     }

@@ -47,7 +47,7 @@ internal sealed partial class Keeper
         VmDirectory directory = new(options.SocketDirectory, options.VmUid, options.Token);
         Directories.Create(directory.Qemu);
         RemoveFormerInstances(directory, options);
-        using QemuProcess qemu = await QemuProcess.FindAsync(options, directory, stop);
+        using QemuProcess qemu = new(options, directory);
         Keeper keeper = new(options, directory, qemu, log);
 
         File.Delete(directory.KeeperSocket);
@@ -122,6 +122,13 @@ internal sealed partial class Keeper
             return;
         }
 
+        // The other VM may take over. This one must then not answer ARP or IPv6, which the lockstep does not hold, with the same address.
+        if (own is { IsSecondary: false, Machine: not null, State: not VmState.Copying })
+        {
+            isConnected = false;
+            await Task.WhenAny(Networks.DisconnectAsync());
+        }
+
         Enter(KeeperPolicy.AfterFailure(step), reason);
     }
 
@@ -159,13 +166,8 @@ internal sealed partial class Keeper
     {
         lock (guard)
         {
-            if (received.Goal != VmGoal.Unspecified && received.Revision >= own.Revision)
+            if (received.Goal != VmGoal.Unspecified && TryRaiseRevision(received.Revision))
             {
-                if (received.Revision > own.Revision)
-                {
-                    Store(own with { Revision = received.Revision });
-                }
-
                 if (received.Goal != order.Goal || received.Secondary?.Token != order.Secondary?.Token)
                 {
                     log.NewGoal(received.Goal, received.Revision);
@@ -177,6 +179,24 @@ internal sealed partial class Keeper
             }
 
             return received.SeenVersion == version ? changed.Task : Task.CompletedTask;
+        }
+    }
+
+    /// <summary>False if the order is outdated, or if a restarted keeper would not know that.</summary>
+    private bool TryRaiseRevision(long revision)
+    {
+        try
+        {
+            if (revision > own.Revision)
+            {
+                Store(own with { Revision = revision });
+            }
+
+            return revision == own.Revision;
+        }
+        catch (IOException)
+        {
+            return false;
         }
     }
 

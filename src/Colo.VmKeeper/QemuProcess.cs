@@ -12,7 +12,7 @@ namespace Colo.VmKeeper;
 /// The QEMU of this instance. It is no child of the keeper: <see cref="VmDirectory.QemuScript"/> runs it. QEMU can write to its directory,
 /// so the keeper follows no link there.
 /// </summary>
-internal sealed class QemuProcess : IDisposable
+internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) : IDisposable
 {
     public const string MonitorSocket = "monitor.sock";
 
@@ -28,21 +28,16 @@ internal sealed class QemuProcess : IDisposable
     /// <summary>The script writes the exit code a moment after QEMU has closed its monitor.</summary>
     private static readonly TimeSpan ExitCodeTimeout = TimeSpan.FromMilliseconds(200);
 
-    private readonly VmDirectory directory;
-    private readonly string program;
-    private readonly string version;
-    private readonly string accelerator;
+    private readonly string accelerator = options.Accelerator == "auto" ? FindAccelerator() : options.Accelerator;
+    private volatile string version = "";
     private TaskCompletionSource news = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private QmpClient? monitor;
     private Task? negotiation;
     private TimeSpan? stoppedAt;
     private volatile bool hasLostLockstep;
 
-    private QemuProcess(VmDirectory directory, string program, string version, string accelerator) =>
-        (this.directory, this.program, this.version, this.accelerator) = (directory, program, version, accelerator);
-
-    /// <summary>Two instances can run in lockstep only if this is equal.</summary>
-    public string Build => $"{version} with {accelerator}";
+    /// <summary>Two instances can run in lockstep only if this is equal. Empty until the monitor is connected.</summary>
+    public string Build => version.Length == 0 ? "" : $"{version} with {accelerator}";
 
     /// <summary>Completes when the copy changes its state, the lockstep fails, or QEMU ends.</summary>
     public Task News => Task.WhenAny(Volatile.Read(ref news).Task, monitor is { Closed.IsCompleted: false } ? monitor.Closed : news.Task);
@@ -53,16 +48,12 @@ internal sealed class QemuProcess : IDisposable
 
     public bool HasLostLockstep => hasLostLockstep;
 
+    /// <summary>A request has failed since the lockstep began.</summary>
+    public bool HasDiskError { get; private set; }
+
     public long Checkpoints { get; private set; }
 
     public TimeSpan? LastPause { get; private set; }
-
-    /// <exception cref="IOException">QEMU cannot be run.</exception>
-    public static async Task<QemuProcess> FindAsync(KeeperOptions options, VmDirectory directory, CancellationToken token)
-    {
-        string version = (await Tool.RunAsync(options.Qemu, ["--version"], token)).Split('\n')[0].Replace("QEMU emulator version ", "");
-        return new(directory, options.Qemu, version, options.Accelerator == "auto" ? FindAccelerator() : options.Accelerator);
-    }
 
     public void RequireLockstep()
     {
@@ -80,7 +71,7 @@ internal sealed class QemuProcess : IDisposable
             return;
         }
 
-        IEnumerable<string> words = arguments.Prepend(accelerator).Prepend("-accel").Prepend(program);
+        IEnumerable<string> words = arguments.Prepend(accelerator).Prepend("-accel").Prepend(options.Qemu);
         PrivateFile.Replace(PathOf("command"), $"exec {string.Join(' ', words.Select(word => $"'{word.Replace("'", @"'\''")}'"))}\n");
     }
 
@@ -119,7 +110,7 @@ internal sealed class QemuProcess : IDisposable
             + (error.Length > 0 ? $" ({error})" : "");
     }
 
-    public void ForgetLockstep() => (hasLostLockstep, Checkpoints, LastPause) = (false, 0, null);
+    public void ForgetLockstep() => (hasLostLockstep, HasDiskError, Checkpoints, LastPause) = (false, false, 0, null);
 
     /// <summary>The logs are in memory, and the guest decides how much is written to them.</summary>
     public void TrimConsoleLog()
@@ -177,8 +168,17 @@ internal sealed class QemuProcess : IDisposable
         }
 
         monitor = new(socket, OnEvent);
-        negotiation = monitor.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
+        negotiation = NegotiateAsync(monitor);
         return true;
+    }
+
+    /// <summary>The version comes from the running QEMU, because an upgraded keeper's image may have another one.</summary>
+    private async Task NegotiateAsync(QmpClient client)
+    {
+        await client.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
+        JsonNode reply = await client.RunAsync("query-version", null, CancellationToken.None);
+        JsonNode? number = reply["qemu"];
+        version = Printable.Of($"{number?["major"]}.{number?["minor"]}.{number?["micro"]} ({reply["package"]})", maxLength: 100);
     }
 
     private void OnEvent(string name, JsonNode message)
@@ -200,6 +200,9 @@ internal sealed class QemuProcess : IDisposable
             case "COLO_EXIT" when reason == "error":
                 hasLostLockstep = true;
                 Announce();
+                break;
+            case "BLOCK_IO_ERROR":
+                HasDiskError = true;
                 break;
             case "MIGRATION":
                 Announce();

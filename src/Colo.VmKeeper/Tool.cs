@@ -5,7 +5,7 @@ namespace Colo.VmKeeper;
 
 internal static class Tool
 {
-    /// <summary>The programs only print a version, or change a network interface or a terminal.</summary>
+    /// <summary>The programs only change a network interface or a terminal.</summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
 
     /// <returns>The program's output.</returns>

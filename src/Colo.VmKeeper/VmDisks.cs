@@ -15,6 +15,8 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
     private static readonly TimeSpan PromotionTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
+    private readonly List<NbdClientDevice> watched = [];
+
     public static string SocketOf(int index) => $"disk{index}.sock";
 
     public static string ScratchImageOf(int index) => $"scratch{index}.qcow";
@@ -38,18 +40,56 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
         }
     }
 
-    /// <summary>Returns when each disk is promoted with this VM's writes, and has made them durable.</summary>
-    /// <exception cref="IOException">A disk no longer matches the VM's memory.</exception>
-    public Task TakeOverAsync(CancellationToken token) => Task.WhenAll(machine.Disks.Select(disk => TakeOverAsync(disk, token)));
-
-    private async Task TakeOverAsync(VmDisk disk, CancellationToken token)
+    /// <summary>Returns why the secondary VM can no longer take over, or null. A flush fails if it no longer follows a disk.</summary>
+    public async Task<string?> FindLossAsync(CancellationToken token)
     {
-        NbdClientOptions options = new() { Endpoint = NbdEndpoint.Unix(AgentSocketOf(disk), $"{disk.Uid}/takeover@{instanceToken}") };
+        foreach ((int index, VmDisk disk) in machine.Disks.Index())
+        {
+            try
+            {
+                if (watched.Count == index)
+                {
+                    watched.Add(await ConnectAsync(disk, "secondary", token));
+                }
+
+                if (await watched[index].FlushAsync().AsTask().WaitAsync(token) != BlockStatus.Ok)
+                {
+                    return Loss(disk);
+                }
+            }
+            catch (NbdClientException)
+            {
+                return Loss(disk);
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Call this after QEMU has left the lockstep. No disk is promoted for the VM unless all still match its memory. Returns when each has
+    /// made the VM's writes durable.
+    /// </summary>
+    /// <exception cref="IOException">A disk no longer matches the VM's memory.</exception>
+    public async Task TakeOverAsync(CancellationToken token)
+    {
+        foreach (NbdClientDevice device in watched)
+        {
+            await device.DisposeAsync();
+        }
+
+        watched.Clear();
+        await Task.WhenAll(machine.Disks.Select(disk => FlushAsync(disk, "secondary", token)));
+        await Task.WhenAll(machine.Disks.Select(disk => FlushAsync(disk, "takeover", token)));
+    }
+
+    private async Task FlushAsync(VmDisk disk, string export, CancellationToken token)
+    {
         for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(RetryPause, token))
         {
             try
             {
-                await using NbdClientDevice device = await NbdClient.ConnectAsync(options, token);
+                await using NbdClientDevice device = await ConnectAsync(disk, export, token);
                 if (await device.FlushAsync().AsTask().WaitAsync(PromotionTimeout, token) == BlockStatus.Ok)
                 {
                     return;
@@ -57,7 +97,7 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
             }
             catch (NbdClientException e) when (e.Refusal == NbdOptionReply.ErrorPolicy)
             {
-                throw new IOException($"the volume {disk.Volume} rejects the takeover, because the secondary no longer follows it", e);
+                throw new IOException(Loss(disk), e);
             }
             catch (Exception e) when (e is NbdClientException or TimeoutException)
             {
@@ -70,6 +110,11 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
             }
         }
     }
+
+    private Task<NbdClientDevice> ConnectAsync(VmDisk disk, string export, CancellationToken token) => NbdClient.ConnectAsync(
+        new NbdClientOptions { Endpoint = NbdEndpoint.Unix(AgentSocketOf(disk), $"{disk.Uid}/{export}@{instanceToken}") }, token);
+
+    private static string Loss(VmDisk disk) => $"the volume {disk.Volume} no longer matches its memory. The agent's log says why";
 
     private string AgentSocketOf(VmDisk disk) => Path.Combine(socketDirectory, disk.Uid + ".sock");
 }

@@ -11,6 +11,10 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
     public string TapOf(int index) =>
         $"colo{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
 
+    /// <summary>True if a bridge was deleted. Always false if /sys shows another network namespace.</summary>
+    public bool HasLostBridge => Enumerable.Range(0, machine.Networks.Count).Select(index => $"/sys/class/net/{TapOf(index)}")
+        .Any(tap => Directory.Exists(tap) && !Directory.Exists($"{tap}/master"));
+
     /// <summary>Requires that each network exists. An interface that Multus has added to the pod gets a bridge.</summary>
     /// <exception cref="IOException">A network is missing.</exception>
     public Task PrepareAsync(CancellationToken token) => ForEachAsync(async (network, index) =>
@@ -36,6 +40,8 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
         await ForEachAsync((network, index) =>
             IpAsync($"link set dev {TapOf(index)} address fe{network.Mac![2..]} master {BridgeOf(index)} up", token));
     }
+
+    public Task DisconnectAsync() => ForEachAsync((_, index) => IpAsync($"link set dev {TapOf(index)} down", CancellationToken.None));
 
     private static Task<string> IpAsync(string arguments, CancellationToken token) => Tool.RunAsync("ip", arguments.Split(' '), token);
 

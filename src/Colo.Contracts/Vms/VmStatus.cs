@@ -172,4 +172,7 @@ public sealed record VmDisk
 
     /// <summary>UID of the volume.</summary>
     public required string Uid { get; init; }
+
+    /// <summary>The volume's recordRollbackTerm when the VM booted. If it rises, the VM boots again.</summary>
+    public long RollbackTerm { get; init; }
 }

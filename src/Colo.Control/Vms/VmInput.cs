@@ -44,6 +44,10 @@ public sealed record ObservedDisk(string Volume)
     /// <summary>It is in sync, and both agents work.</summary>
     public bool IsProtected { get; init; }
 
+    public bool IsManual { get; init; }
+
+    public long RollbackTerm { get; init; }
+
     public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser)
     {
         if (volume is null)
@@ -60,6 +64,8 @@ public sealed record ObservedDisk(string Volume)
             Secondary = status.CurrentSecondary,
             IsInSync = status.SecondaryState == SecondaryState.InSync,
             IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
+            IsManual = volume.Spec.Failover.Policy == FailoverMode.Manual,
+            RollbackTerm = status.RecordRollbackTerm ?? 0,
             Obstacle =
                 otherUser is not null ? new("VolumeInUse", $"the volume {name} belongs to the VM {otherUser}")
                 : status.Consumers is [_, ..] ? new("VolumeInUse", $"a pod uses the volume {name}")
@@ -86,6 +92,9 @@ public sealed record ObservedInstance
 
     /// <summary>Null if there is no pod or process.</summary>
     public HostedInstance? Hosted { get; init; }
+
+    /// <summary>No disk had its primary on this node when the keeper last answered.</summary>
+    public bool HadRemoteDisks { get; init; }
 
     public bool Answers => Report is not null && SilentFor == TimeSpan.Zero;
 

@@ -83,7 +83,8 @@ public static class VmPlanner
     private static VmPlan? TakeOver(VmInput input)
     {
         if (input.Record is not { Secondary: { Stage: InstanceStage.InSync } secondary } record
-            || !input.Disks.All(disk => disk.Primary == secondary.Node) || EndOf(secondary, input.Secondary, input.Now) is not null)
+            || !input.Disks.All(disk => disk.Primary == secondary.Node)
+            || !input.Secondary.Answers || EndOf(secondary, input.Secondary, input.Now) is not null || RolledBack(input) is not null)
         {
             return null;
         }
@@ -128,7 +129,7 @@ public static class VmPlanner
             return $"the secondary VM on {node} has ended: {end}";
         }
 
-        if (input.Disks.FirstOrDefault(d => d.Primary != node && !(d.Secondary == node && d.IsInSync)) is { } disk)
+        if ((RolledBack(input) ?? input.Disks.FirstOrDefault(d => d.Primary != node && !(d.Secondary == node && d.IsInSync))) is { } disk)
         {
             return $"the volume {disk.Volume} is not in sync on {node}";
         }
@@ -140,8 +141,10 @@ public static class VmPlanner
 
         if (input.Record.Failover is { } failover)
         {
-            // The primary's reports do not count now, because its disks are being taken away.
-            return input.Now - failover.StartTime > MoveTimeout ? $"the disks have not moved to {node}" : null;
+            // The primary's reports do not count now, because its disks are being taken away. Without a primary, the VM could not boot
+            // either while a volume still waits for its node.
+            bool hasAlternative = input.Record.Primary is not null || input.Disks.All(d => d.Primary == node || d.IsProtected);
+            return hasAlternative && input.Now - failover.StartTime > MoveTimeout ? $"the failover to {node} has not completed" : null;
         }
 
         // If the primary is silent too, its node may be dead, and the secondary is needed.
@@ -152,7 +155,7 @@ public static class VmPlanner
             : primary.State == VmState.Isolated && primary.Report!.SecondaryToken == secondary.Token
                 && !input.Disks.Any(d => d.Primary == node)
                 ? $"the primary VM cannot reach the secondary VM on {node}: {primary.Report.Message}"
-            : seen.Report is { Qemu.Length: > 0 } && seen.Report.Qemu != primary.Report!.Qemu
+            : seen.Report is { Qemu.Length: > 0 } && primary.Report is { Qemu.Length: > 0 } && seen.Report.Qemu != primary.Report.Qemu
                 ? $"the nodes have different QEMU builds: {primary.Report.Qemu} on {input.Record.Primary!.Node}, "
                     + $"{seen.Report.Qemu} on {node}"
             : null;
@@ -166,33 +169,45 @@ public static class VmPlanner
         }
 
         VmRecord next = record with { Primary = null, ShutdownTime = null };
-        string? end = EndOf(primary, input.Primary, input.Now);
+        string? end = EndOf(primary, input.Primary, input.Now)
+            ?? (RolledBack(input) is { } disk ? $"a forced failover has discarded writes of the volume {disk.Volume}" : null);
         if (record.ShutdownTime is { } since && (end is not null || input.Now - since > ShutdownTimeout))
         {
-            return Change(next, new("Stopped", end is null ? "The guest did not shut down, so it was powered off" : "The VM has stopped"));
+            // The disks of a requested failover begin to move only now.
+            return Change(
+                next with { Failover = record.Failover is { } moving ? moving with { StartTime = input.Now } : null },
+                new("Stopped", end is null ? "The guest did not shut down, so it was powered off" : "The VM has stopped"));
         }
 
         // The volumes decide whether their node is dead. They wait longer for an agent that restarts, and may be set to Manual.
+        // If they had left the node before it fell silent, the VM waits as long as they would for a restart.
         bool isNodeLost = input.Primary.AgentSilentFor >= input.Spec.Protection.HeartbeatTimeout
-            && (!input.WantsToRun || !input.Disks.Any(disk => disk.Primary == primary.Node));
+            && (!input.WantsToRun || !input.Disks.Any(disk => disk.Primary == primary.Node))
+            && (!input.Primary.HadRemoteDisks || input.Primary.AgentSilentFor >= FailureDetector.RestartTimeout);
         if (end is null && !isNodeLost)
         {
             return null;
         }
 
         string reason = end is null ? $"{primary.Node} does not answer" : $"the VM on {primary.Node} has ended: {end}";
-        bool isCrashing = end is not null && input.Now - primary.CreationTime < StableAfter;
+        bool isCrashing = end is not null && (input.Now - primary.CreationTime < StableAfter || primary.Stage == InstanceStage.Launching);
+        int earlierFailures = isCrashing ? record.PrimaryFailure?.Count ?? 0 : 0;
+        string other = OtherNode(input.Disks[0], primary.Node);
         VmFailover? failover =
             record.Secondary is { Stage: InstanceStage.InSync } secondary && input.Primary.State != VmState.PoweredOff
                 ? record.Failover ?? NewFailover(input, secondary.Node, reason)
             : end is null ? NewFailover(input, input.Disks[0].Primary, reason) with { Reboots = true }
+
+            // The cause may be the node, for example its memory or its processor.
+            : earlierFailures > 0 && input.AcceptsVms(other) && input.Disks.All(d => d.IsProtected)
+                ? NewFailover(input, other, reason) with { Reboots = true }
             : Rebooting(record.Failover);
         return Change(
             next with
             {
                 Failover = failover,
                 Secondary = failover is { Reboots: false } ? record.Secondary : null,
-                PrimaryFailure = Failure(input, reason, isCrashing ? record.PrimaryFailure?.Count ?? 0 : 0),
+                PrimaryFailure = Failure(input, reason, earlierFailures),
             },
             new("PrimaryLost", Sentence(reason), IsWarning: true));
     }
@@ -364,6 +379,16 @@ public static class VmPlanner
             return NotProtected("NeedsSecondNode", $"needs a second node. The volume {unprotected.Volume} has no secondary in sync");
         }
 
+        if (input.Disks.Select(disk => disk.Obstacle).OfType<VmReason>().FirstOrDefault() is { } obstacle)
+        {
+            return NotProtected(obstacle.Name, obstacle.Message);
+        }
+
+        if (input.Primary.Report is { State: VmState.Running, Message: { Length: > 0 } problem })
+        {
+            return NotProtected("Impaired", problem);
+        }
+
         if (input.Disks.FirstOrDefault(disk => disk.Primary != other && disk.Secondary != other) is { } distant)
         {
             return NotProtected("DisksApart", Apart(input.Disks[0], distant));
@@ -413,6 +438,10 @@ public static class VmPlanner
         : seen.SilentFor - seen.AgentSilentFor > KeeperTimeout && !seen.Hosted.IsKeeperUpgrading ? "its keeper does not answer"
         : null;
 
+    /// <summary>The guest's memory contradicts such a disk. A QEMU that reconnects at that moment would get no error.</summary>
+    private static ObservedDisk? RolledBack(VmInput input) =>
+        input.Disks.Zip(input.Record.Machine?.Disks ?? []).FirstOrDefault(pair => pair.First.RollbackTerm > pair.Second.RollbackTerm).First;
+
     /// <summary>The token follows the clock, so that it also exceeds those of an earlier VM with the same volumes.</summary>
     private static VmInstance NewInstance(VmInput input, string node) =>
         new() { Node = node, Token = Math.Max(input.Record.LastToken + 1, input.Now.ToUnixTimeMilliseconds()), CreationTime = input.Now };
@@ -422,7 +451,12 @@ public static class VmPlanner
         Image = input.Image,
         Cpu = input.Spec.Cpu,
         Memory = input.Spec.Memory,
-        Disks = [.. input.Spec.Disks.Zip(input.Disks, (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid })],
+        Disks =
+        [
+            .. input.Spec.Disks.Zip(
+                input.Disks,
+                (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid, RollbackTerm = seen.RollbackTerm }),
+        ],
         Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
     };
 
@@ -452,7 +486,9 @@ public static class VmPlanner
     private static string Sentence(string text) => text.StartsWith("the ", StringComparison.Ordinal) ? "T" + text[1..] : text;
 
     private static VmPlan Protected(VmInput input, string text) =>
-        new(VmPhase.Protected, new("Protected", $"Protected: {text}{Detail(input.Primary.Report?.Message)}"));
+        new(VmPhase.Protected, new("Protected", $"Protected: {text}" + (input.Disks.FirstOrDefault(disk => disk.IsManual) is { } manual
+            ? $". The volume {manual.Volume} fails over only on request"
+            : "")));
 
     private static VmPlan NotProtected(string reason, string text) => new(VmPhase.NotProtected, new(reason, $"Not protected: {text}"));
 

@@ -21,6 +21,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
     private readonly Dictionary<long, KeeperLink> links = [];
     private readonly Dictionary<string, (string Node, long At)> switchovers = new(StringComparer.Ordinal);
 
+    /// <summary>The token of the primary if <see cref="ObservedInstance.HadRemoteDisks"/> is true for it.</summary>
+    private long withRemoteDisks;
+
     /// <returns>The status to publish. Its record is already stored.</returns>
     /// <exception cref="IOException">The record could not be stored.</exception>
     public async Task<VmOutcome> ReconcileAsync(ProtectedVirtualMachine vm, VmRequest? request, IVmHost host, CancellationToken token)
@@ -28,6 +31,11 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         VmStatus status = vm.Status ?? new();
         VmInput input = Observe(vm, status.Record, request, host);
         VmPlan plan = VmPlanner.Plan(input);
+        if (input is { Primary.Answers: true, Record.Primary: { } primary })
+        {
+            withRemoteDisks = input.Disks.Any(disk => disk.Primary == primary.Node) ? 0 : primary.Token;
+        }
+
         List<VolumeEvent> events = [];
         for (int i = 0; i < MaxChanges && plan.Next is { } next; i++)
         {
@@ -91,6 +99,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             : (links.GetValueOrDefault(instance.Token)?.Observe() ?? new()) with
             {
                 Hosted = hosted.FirstOrDefault(h => h.Token == instance.Token),
+                HadRemoteDisks = instance.Token == withRemoteDisks,
             };
     }
 
@@ -173,7 +182,8 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
 
     private static VmStatus StatusOf(ProtectedVirtualMachine vm, VmInput input, VmPlan plan)
     {
-        bool isReady = input.Primary is { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected };
+        bool isReady = input.Primary is
+            { Answers: true, State: VmState.Running or VmState.Copying or VmState.Protected, Report.Message.Length: 0 };
         return new()
         {
             Phase = plan.Phase,

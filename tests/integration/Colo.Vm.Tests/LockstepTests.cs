@@ -53,7 +53,7 @@ public sealed class LockstepTests
     }
 
     [Fact, Trait("Run", "faults")]
-    public async Task A_pair_survives_the_restart_of_its_keepers_a_failover_a_dead_secondary_and_a_killed_qemu()
+    public async Task A_pair_survives_the_restart_of_its_keepers_a_failover_a_resync_a_dead_secondary_and_a_killed_qemu()
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep);
         await vm.UntilProtectedAsync();
@@ -70,6 +70,9 @@ public sealed class LockstepTests
         await vm.UntilProtectedAsync();
 
         (VmInstance primary, string other) = (vm.Primary, vm.Secondary.Node);
+        long replaced = vm.Secondary.Token;
+        await vm.RunAsync("resync", "--node", other);
+        await vm.UntilAsync(status => status.Phase == VmPhase.Protected && status.Record.Secondary!.Token != replaced, "it follows anew");
         vm.KillNode(other);
         await vm.UntilAsync(status => status.Reason == "NeedsSecondNode", "it is alone");
         await vm.UntilGuestCountsAsync(primary);
@@ -83,14 +86,13 @@ public sealed class LockstepTests
     }
 
     [Theory, Trait("Run", "faults")]
-    [InlineData("different QEMU builds", """if grep -q node-b /proc/$PPID/cmdline; then exec echo 11.9; fi""", "[]")]
     [InlineData("the network lan is not available", "", "[{name: lan, bridge: missing}]")]
     [InlineData("cannot set up guest memory", """[[ $* != *-incoming* ]] || set -- "${@/16777216B/900T}" -cpu qemu64,phys-bits=52""", "[]")]
     public async Task A_vm_whose_secondary_cannot_run_runs_unprotected_and_says_why(string reason, string changeArguments, string networks)
     {
         await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep, changeArguments, networks);
 
-        await vm.UntilAsync(status => status.Reason == "SecondaryFailed", "the secondary has failed");
+        await vm.UntilAsync(status => status.Reason is "SecondaryFailed" or "Impaired", "the VM cannot be protected");
 
         vm.Status.Message.ShouldContain(reason);
         await vm.UntilGuestCountsAsync(vm.Primary);

@@ -135,6 +135,57 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void The_secondary_waits_as_long_as_a_volume_waits_for_the_dead_node()
+    {
+        VmInput late = Settle(Pair with { Primary = Reports(VmState.Failed) }) with { Now = Now + (2 * VmPlanner.MoveTimeout) };
+
+        Settle(late with { Disks = [.. late.Disks.Select(disk => disk with { IsProtected = false })] }).Record.Secondary.ShouldBe(OnB);
+    }
+
+    [Fact]
+    public void A_silent_secondary_does_not_replace_a_living_primary() =>
+        Settle(Pair with { Secondary = Silent(Pair.Secondary), Disks = Moved(2) }).Record.Primary.ShouldBe(OnA);
+
+    [Fact]
+    public void A_secondary_with_another_qemu_is_dropped_before_the_copy()
+    {
+        VmInput other = Pair with
+        {
+            Record = Pair.Record with { Secondary = OnB with { Stage = InstanceStage.Started } },
+            Primary = Reports(VmState.Running, secondary: 0),
+            Secondary = Pair.Secondary with { Report = new() { State = VmState.Listening, Qemu = "12" } },
+        };
+
+        VmPlanner.PrimaryGoal(other).ShouldBe(VmGoal.Unspecified);
+        VmPlanner.Plan(Settle(other)).Reason.Message.ShouldContain("different QEMU builds: 11 on a, 12 on b");
+    }
+
+    [Fact]
+    public void A_forced_failover_of_a_disk_boots_the_vm_again()
+    {
+        VmInput forced = Pair with
+        {
+            Record = Pair.Record with { Machine = VmPlanner.Plan(New).Next!.Machine },
+            Disks = [.. Moved(2).Select(disk => disk with { RollbackTerm = 2 })],
+        };
+
+        Settle(forced).Record.Primary.ShouldNotBeNull().Stage.ShouldBe(InstanceStage.Launching);
+    }
+
+    [Fact]
+    public void A_vm_with_remote_disks_survives_a_restart_of_its_agent() =>
+        Settle(Alone with { Primary = Silent(Alone.Primary) with { HadRemoteDisks = true }, Disks = Moved(2) })
+            .Record.Primary.ShouldBe(OnA);
+
+    [Fact]
+    public void The_disks_move_after_a_slow_shutdown()
+    {
+        VmInput restart = Alone with { Spec = Spec with { Protection = new() }, Request = new(VmRequest.Failover, Now) };
+
+        VmPlanner.Plan(Settle(Settle(restart) with { Now = Now + (2 * VmPlanner.ShutdownTimeout) })).Switchovers.Count.ShouldBe(2);
+    }
+
+    [Fact]
     public void A_drain_is_a_switchover() =>
         VmPlanner.Plan(Settle(Pair with { AcceptsVms = node => node != "a" })).Switchovers.Count.ShouldBe(2);
 
@@ -148,13 +199,14 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
-    public void A_vm_that_keeps_crashing_waits_before_it_boots_again()
+    public void A_vm_that_keeps_crashing_waits_and_tries_the_other_node()
     {
         VmRecord record = Alone.Record with { Primary = OnA with { CreationTime = Now }, PrimaryFailure = new() { Count = 3 } };
         VmInput crashed = Settle(Alone with { Record = record, Primary = Reports(VmState.Failed) });
 
-        VmPlanner.Plan(crashed).Reason.Name.ShouldBe("BackOff");
-        VmPlanner.Plan(crashed with { Now = Now.AddSeconds(8) }).Next!.Primary.ShouldNotBeNull();
+        VmPlanner.Plan(crashed).Switchovers.Count.ShouldBe(2);
+        VmPlanner.Plan(crashed with { Disks = Moved(2) }).Reason.Name.ShouldBe("BackOff");
+        VmPlanner.Plan(crashed with { Disks = Moved(2), Now = Now.AddSeconds(8) }).Next!.Primary!.Node.ShouldBe("b");
     }
 
     [Fact]
