@@ -51,7 +51,7 @@ public abstract class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("{'networks': [{'name': 'a', 'bridge': 'b'}, {'name': 'a', 'bridge': 'c'}]}", "networks", "different names")]
     [InlineData("{'networks': [{'name': 'a', 'networkAttachmentDefinition': 'other/lan'}]}", "networks", "should match")]
     [InlineData("{'protection': {'suspended': true}}", "protection.suspended", "needs mode Lockstep")]
-    [InlineData("{'protection': {'checkpointInterval': '1ms'}}", "protection.checkpointInterval", "from 50ms to 1m")]
+    [InlineData("{'protection': {'checkpointInterval': '1ms'}}", "protection.checkpointInterval", "from 10ms to 1m")]
     public async Task An_invalid_spec_is_rejected_with_the_reason(string fields, string path, string reason)
     {
         ShouldName(await CreateAsync(fields), path, reason);

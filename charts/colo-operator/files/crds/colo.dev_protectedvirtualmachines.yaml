@@ -187,7 +187,7 @@ spec:
                     type: boolean
                     default: false
                   checkpointInterval:
-                    description: Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once. This field must be from 50ms to 1m.
+                    description: Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once. This field must be from 10ms to 1m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
@@ -210,8 +210,8 @@ spec:
             - rule: "type(self.memory) == int || (type(self.memory) == string && isQuantity(self.memory)) ? (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('16Mi')) >= 0 && (type(self.memory) == int ? quantity('0').add(int(self.memory)) : quantity(self.memory)).compareTo(quantity('1Ti')) <= 0 : true"
               message: must be from 16Mi to 1Ti
               fieldPath: .memory
-            - rule: "!self.protection.checkpointInterval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.checkpointInterval) >= duration('50ms') && duration(self.protection.checkpointInterval) <= duration('1m')"
-              message: must be from 50ms to 1m
+            - rule: "!self.protection.checkpointInterval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.checkpointInterval) >= duration('10ms') && duration(self.protection.checkpointInterval) <= duration('1m')"
+              message: must be from 10ms to 1m
               fieldPath: .protection.checkpointInterval
             - rule: "!self.protection.heartbeatTimeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.protection.heartbeatTimeout) >= duration('1s') && duration(self.protection.heartbeatTimeout) <= duration('5m')"
               message: must be from 1s to 5m
