@@ -329,6 +329,10 @@ spec:
                             uid:
                               description: UID of the volume.
                               type: string
+                            rollbackTerm:
+                              description: The volume's recordRollbackTerm when the VM booted. If it rises, the VM boots again.
+                              type: integer
+                              format: int64
                       networks:
                         description: The network interfaces, each with its MAC address.
                         type: array
