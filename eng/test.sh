@@ -25,7 +25,7 @@ select_projects() {
   local name selected=()
   for name in ${TESTS:-integration simulation unit}; do
     if [[ -d tests/$name ]]; then selected+=("tests/$name"/*.Tests); else selected+=("$name"); fi
-    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
+    [[ $name != faults ]] || selected+=(Colo.{Simulation,Operator,Agent,Control,EndToEnd,CsiNode,Fuse,Vm}.Tests)
   done
   selected=("${selected[@]##*/}")
   for name in "${slowest[@]}"; do [[ " ${selected[*]} " != *" $name "* ]] || echo "$name"; done

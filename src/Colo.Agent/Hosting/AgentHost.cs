@@ -19,7 +19,7 @@ public static class AgentHost
     /// <summary>The time for stopping the listeners, after the disks are closed.</summary>
     private static readonly TimeSpan AfterDraining = TimeSpan.FromSeconds(5);
 
-    public static WebApplication Build(AgentOptions options)
+    public static WebApplication Build(AgentOptions options, Action<IServiceCollection>? replace = null)
     {
         // By default the host watches its whole content root for configuration changes. With a pool below it, every guest write would wake
         // the watcher, which halves the rate at queue depth 1.
@@ -45,6 +45,7 @@ public static class AgentHost
         builder.AddAgentService();
         builder.AddAgentMetrics();
         builder.AddAgentHealth();
+        replace?.Invoke(builder.Services);
 
         WebApplication app = builder.Build();
         app.MapGrpcService<AgentService>();

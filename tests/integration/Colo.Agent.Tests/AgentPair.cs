@@ -31,8 +31,8 @@ public sealed class AgentPair : IAsyncDisposable
     /// <summary>Without arguments, the agents may have served earlier tests; see <see cref="AgentGroup.Borrow"/>.</summary>
     public static Task<AgentPair> StartAsync(params string[] extra) => StartAsync(new AgentPair(GroupFor(extra)));
 
-    /// <param name="launcher">Runs the agent of a; see <see cref="AgentUnderTest.StartUnderAsync"/>.</param>
-    public static Task<AgentPair> StartUnderAsync(string[] launcher) => StartAsync(new AgentPair(AgentGroup.Create()), launcher);
+    /// <summary>The agents run in the test's process; see <see cref="Hosted"/>.</summary>
+    public static Task<AgentPair> HostAsync(params string[] extra) => StartAsync(new AgentPair(AgentGroup.CreateIn(Hosted.Agent, extra)));
 
     /// <summary>On disks that can fail.</summary>
     public static async Task<AgentPair> StartOnFaultyDisksAsync(params string[] extra)
@@ -56,9 +56,9 @@ public sealed class AgentPair : IAsyncDisposable
 
     private static AgentGroup GroupFor(string[] extra) => extra is [] ? AgentGroup.Borrow() : AgentGroup.Create(extra);
 
-    private static async Task<AgentPair> StartAsync(AgentPair pair, params string[] launcherOfA)
+    private static async Task<AgentPair> StartAsync(AgentPair pair)
     {
-        (pair.A, pair.B) = await AgentUnderTest.BothAsync(pair.group.StartAsync("a", launcherOfA), pair.group.StartAsync("b"));
+        (pair.A, pair.B) = await AgentUnderTest.BothAsync(pair.group.StartAsync("a"), pair.group.StartAsync("b"));
         return pair;
     }
 

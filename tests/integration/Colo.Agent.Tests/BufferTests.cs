@@ -90,7 +90,7 @@ public sealed class BufferTests
     public async Task The_buffers_of_a_node_together_never_claim_more_memory_than_there_is()
     {
         await using SmallMemory memory = await SmallMemory.MountAsync();
-        await using AgentPair pair = await StartAsync("--memory-buffer-directory", memory.Path);
+        await using AgentPair pair = await HostAsync("--memory-buffer-directory", memory.Path);
         foreach (string uid in new[] { "first", "second" })
         {
             await pair.CreateAsync(uid, RecoveryPoint.LastCheckpoint, bufferBytes: SmallMemory.SizeBytes / 3 * 2);
@@ -113,7 +113,7 @@ public sealed class BufferTests
     public async Task A_tmpfs_that_others_filled_acts_as_a_full_buffer_and_degrades_no_volume()
     {
         await using SmallMemory memory = await SmallMemory.MountAsync();
-        await using AgentPair pair = await StartAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
+        await using AgentPair pair = await HostAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
         string uid = await pair.CreateAsync("victim", RecoveryPoint.LastCheckpoint, bufferBytes: SmallMemory.SizeBytes / 2);
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "8M");
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
@@ -134,7 +134,7 @@ public sealed class BufferTests
     public async Task A_buffer_that_fills_the_tmpfs_does_not_block_the_next_checkpoint()
     {
         await using SmallMemory memory = await SmallMemory.MountAsync();
-        await using AgentPair pair = await StartAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
+        await using AgentPair pair = await HostAsync("--memory-buffer-directory", memory.Path, "--peer-timeout", "30000ms");
         string uid = await pair.CreateAsync("crowded", RecoveryPoint.LastCheckpoint, bufferBytes: SmallMemory.SizeBytes / 2);
         CheckpointRequest checkpoint = new() { Volume = Ref(uid, 1) };
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "8M");
@@ -179,7 +179,8 @@ public sealed class BufferTests
 
         public async ValueTask DisposeAsync()
         {
-            (await Tool.RunAsync("umount", Path)).EnsureSuccess();
+            // A program that another test is starting has the open files of the hosted agents for a moment.
+            (await Tool.RunAsync("umount", "--lazy", Path)).EnsureSuccess();
             directory.Dispose();
         }
     }

@@ -64,7 +64,7 @@ public class FailedFlushTests
     [Fact]
     public async Task A_pool_on_which_every_fsync_of_a_file_fails_is_reported_as_failing_and_has_no_candidate()
     {
-        await using AgentPair pair = await StartOnFaultyDisksAsync("--probe-interval", "1s");
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
         string uid = await pair.CreateAsync("probe");
         CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
         await pair.B.Client.CheckPromotionAsync(candidate);

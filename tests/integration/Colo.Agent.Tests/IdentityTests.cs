@@ -91,7 +91,7 @@ public sealed class IdentityTests : IDisposable
         }
 
         string listen = $"127.0.0.1:{LoopbackPort.FindFree()}";
-        await using AgentUnderTest a = await AgentUnderTest.StartAsync(
+        await using AgentUnderTest a = await Hosted.StartAgentAsync(
             "a", directory.Path, Arbiter, "--tls-directory", directory.File("node"), "--tls-node-names-required", "true",
             "--guest-listen", listen);
         await PrepareAsync(a, "v");
@@ -149,7 +149,7 @@ public sealed class IdentityTests : IDisposable
     {
         string mounted = directory.File($"tls-{node}");
         await authority.MountAsync(mounted, dnsName);
-        return await AgentUnderTest.StartAsync(node, directory.Path, Arbiter, ["--tls-directory", mounted, .. extra]);
+        return await Hosted.StartAgentAsync(node, directory.Path, Arbiter, ["--tls-directory", mounted, .. extra]);
     }
 
     private async Task ReplicateAsync(AgentUnderTest a, AgentUnderTest b)

@@ -11,7 +11,7 @@ public sealed class LateDeliveryTests
     [Fact]
     public async Task A_late_write_of_a_former_connection_does_not_reach_the_secondary()
     {
-        await using AgentPair pair = await StartAsync("--peer-timeout", "2000ms");
+        await using AgentPair pair = await HostAsync("--peer-timeout", "2000ms");
         await using DelayingRelay path = new(pair.B.ReplicationAddress);
         Peer secondary = new() { Node = "b", ReplicationAddress = path.Address };
         const string uid = "late";

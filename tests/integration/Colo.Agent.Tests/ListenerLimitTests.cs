@@ -29,7 +29,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await authority.MountAsync(directory.File("tls"), TestAuthority.AgentName);
-        agent = await AgentUnderTest.StartAsync(
+        agent = await Hosted.StartAgentAsync(
             "a", directory.Path, directory.File("arb"),
             "--tls-directory", directory.File("tls"),
             "--grpc-listen", $"unix:{Path.Combine(directory.Path, "a", "grpc.sock")},0.0.0.0:{grpcPort}");

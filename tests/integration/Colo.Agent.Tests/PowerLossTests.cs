@@ -57,6 +57,7 @@ public sealed class PowerLossTests : IAsyncDisposable
         await pair.A.StartAsync();
         await pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) });
         await ExpectNoPromotionAsync(uid, 2);
+        await pair.B.SignalAsync("CONT");
     }
 
     [Fact]
@@ -115,11 +116,11 @@ public sealed class PowerLossTests : IAsyncDisposable
     private async Task<string> LosePowerAfterAnUnflushedWriteAsync()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
-        pair = await StartUnderAsync(
-            ["unshare", "--mount", "bash", "-euc",
-                "if [ -e $0/boot_id ]; then mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; fi; "
-                + "exec \"$@\"",
-                directory.Path]);
+        pair = await StartAsync();
+        pair.A.Launcher = [
+            "unshare", "--mount", "bash", "-euc",
+            "mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/stat /proc/stat; exec \"$@\"",
+            directory.Path];
         string uid = await pair.CreateAsync("power");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "1M");
 

@@ -14,7 +14,7 @@ using static Colo.Agent.Tests.AgentPair;
 namespace Colo.Agent.Tests;
 
 /// <summary>A real colo-agent on one side, QEMU's own replication driver on the other, in both roles.</summary>
-public sealed class QemuPeerTests : IDisposable
+public sealed class QemuPeerTests : IAsyncDisposable
 {
     private const string PlainName = "plain";
     private const string QemuNode = "qemu";
@@ -22,13 +22,14 @@ public sealed class QemuPeerTests : IDisposable
     private static readonly PeerNames AnyPeer = new(new AgentOptions(), TimeProvider.System, NullLogger<PeerNames>.Instance);
 
     private readonly TempDirectory directory = new(onTmpfs: true);
+    private readonly AgentGroup agents = AgentGroup.Borrow();
 
-    private string Arbiter => directory.File("arbiter");
+    private string Arbiter => agents.ArbiterDirectory;
 
     [Fact]
     public async Task A_QEMU_primary_replicates_into_an_agent_by_the_plain_export_name()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("b", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("b");
         await using QemuPrimary primary = await QemuPrimary.LaunchAsync(directory.Path, SizeBytes);
         const string uid = "fromqemu";
         CreateRecord(new(uid, 1, QemuNode, "b", SecondaryState.InSync));
@@ -62,7 +63,7 @@ public sealed class QemuPeerTests : IDisposable
     [Fact]
     public async Task An_agent_replicates_into_a_QEMU_secondary_and_checkpoints_it_by_QMP()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("a");
         await using QemuSecondary secondary = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
         await secondary.StartAsync();
         const string uid = "toqemu";
@@ -95,7 +96,7 @@ public sealed class QemuPeerTests : IDisposable
     [Fact]
     public async Task A_checkpoint_holds_a_writing_guest_while_QEMU_takes_it_and_both_disks_stay_equal()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("a");
         await using QemuSecondary secondary = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
         await secondary.StartAsync();
         const string uid = "busy";
@@ -123,7 +124,7 @@ public sealed class QemuPeerTests : IDisposable
     [Fact]
     public async Task The_checkpoint_after_a_QEMU_secondary_was_killed_fails_with_the_reason_and_writes_go_on_once_Stale_is_recorded()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("a");
         await using QemuSecondary secondary = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
         await secondary.StartAsync();
         const string uid = "killed";
@@ -153,7 +154,7 @@ public sealed class QemuPeerTests : IDisposable
     [Fact]
     public async Task A_QEMU_that_fails_the_first_checkpoint_is_detached_with_its_error_and_attached_once_started()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("a");
         await using QemuSecondary neverStarted = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
         const string uid = "refused";
         await PrepareAsync(agent, uid);
@@ -172,7 +173,7 @@ public sealed class QemuPeerTests : IDisposable
     [Fact]
     public async Task A_secondary_with_an_unreachable_QMP_monitor_is_not_attached_and_the_error_names_the_address()
     {
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, Arbiter);
+        AgentUnderTest agent = await agents.StartAsync("a");
         await using QemuSecondary secondary = await QemuSecondary.LaunchAsync(directory.Path, SizeBytes);
         await secondary.StartAsync();
         const string uid = "nomonitor";
@@ -218,7 +219,11 @@ public sealed class QemuPeerTests : IDisposable
         answer.Message.ShouldContain("two");
     }
 
-    public void Dispose() => directory.Dispose();
+    public async ValueTask DisposeAsync()
+    {
+        await agents.DisposeAsync();
+        directory.Dispose();
+    }
 
     private async Task ReplicateAsync(AgentUnderTest agent, string uid, Peer peer)
     {

@@ -86,7 +86,7 @@ public class RejoinTests
     [Fact]
     public async Task The_former_primary_stays_in_sync_through_a_switchover()
     {
-        await using AgentPair pair = await StartAsync("--peer-timeout", "1m");
+        await using AgentPair pair = await HostAsync("--peer-timeout", "1m");
         string uid = await pair.CreateAsync("moved");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
         await pair.A.Client.ReleaseAsync(new ReleaseRequest { Volume = Ref(uid, 1) });

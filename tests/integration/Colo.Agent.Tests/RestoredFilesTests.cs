@@ -7,9 +7,10 @@ namespace Colo.Agent.Tests;
 public sealed class RestoredFilesTests : IAsyncLifetime
 {
     private readonly TempDirectory directory = new(onTmpfs: true);
+    private readonly AgentGroup agents = AgentGroup.CreateIn(Hosted.Agent);
     private AgentUnderTest agent = null!;
 
-    private VolumeRecordFile Record => new(directory.File("arbiter"), "v");
+    private VolumeRecordFile Record => new(agents.ArbiterDirectory, "v");
 
     private string Disk => agent.DiskPath("v");
 
@@ -17,7 +18,7 @@ public sealed class RestoredFilesTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        agent = await AgentUnderTest.StartAsync("a", directory.Path, directory.File("arbiter"));
+        agent = await agents.StartAsync("a");
         Record.TryCreate(new("v", 1, "a", "", SecondaryState.None)).Done.ShouldBeTrue();
         await agent.Client.PrepareAsync(AgentPair.Request("v", 1, Role.Primary));
         await Guest.WriteAsync(agent.GuestUri("v"), 0x11, "0", "64k");
@@ -25,7 +26,7 @@ public sealed class RestoredFilesTests : IAsyncLifetime
 
     public async ValueTask DisposeAsync()
     {
-        await agent.DisposeAsync();
+        await agents.DisposeAsync();
         directory.Dispose();
     }
 
@@ -44,11 +45,11 @@ public sealed class RestoredFilesTests : IAsyncLifetime
 
         string accept = Path.Combine(Path.GetDirectoryName(Disk)!, "accept-disk");
         await File.WriteAllTextAsync(accept, "w\n");
-        await agent.KillAsync();
+        await agent.TerminateAsync();
         await agent.StartAsync();
         await ExpectFaultAsync("another file");
         await File.WriteAllTextAsync(accept, "v\n");
-        await agent.KillAsync();
+        await agent.TerminateAsync();
         await agent.StartAsync();
         await Guest.ExpectAsync(agent.GuestUri("v"), 0x11, "0", "64k");
         File.Exists(accept).ShouldBeFalse();
@@ -89,7 +90,7 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         File.Move(State, State + ".away");
         await agent.StartAsync();
         await ExpectFaultAsync("without");
-        await agent.KillAsync();
+        await agent.TerminateAsync();
         File.Move(State + ".away", State);
         File.Move(Disk, Disk + ".away");
         await agent.StartAsync();
@@ -133,12 +134,17 @@ public sealed class RestoredFilesTests : IAsyncLifetime
     [Fact]
     public async Task A_record_with_a_lower_term_than_was_seen_is_not_used()
     {
+        // Only a process can be killed.
+        await agent.TerminateAsync();
+        agent.Host = null;
+        await agent.StartAsync();
         VolumeRecord first = Record.Read()!;
         byte[] old = await File.ReadAllBytesAsync(Record.Path);
         Record.TryReplace(first, first with { Term = 2 }).Done.ShouldBeTrue();
         await agent.Client.PrepareAsync(AgentPair.Request("v", 2, Role.Primary));
         await agent.KillAsync();
         await File.WriteAllBytesAsync(Record.Path, old);
+        agent.Host = Hosted.Agent;
         await agent.StartAsync();
         await Eventually.TrueAsync(() => agent.Log.Contains("an old copy was", StringComparison.Ordinal), "the agent says so");
         (await agent.StatusAsync("v")).State.ShouldBe(ReplicaState.WaitingArbiter);

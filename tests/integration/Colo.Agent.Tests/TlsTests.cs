@@ -19,7 +19,7 @@ public sealed class TlsTests : IDisposable
     [Fact]
     public async Task With_certificates_the_pair_replicates_and_a_primary_without_one_is_refused()
     {
-        await using AgentPair pair = await AgentPair.StartAsync("--tls-directory", await MountedAsync("agent", TestAuthority.AgentName));
+        await using AgentPair pair = await AgentPair.HostAsync("--tls-directory", await MountedAsync("agent", TestAuthority.AgentName));
         string uid = await pair.CreateAsync("tls");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x77, "0", "1M");
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
@@ -85,7 +85,7 @@ public sealed class TlsTests : IDisposable
     [Fact]
     public async Task A_secondary_accepts_only_agents_and_a_primary_writes_only_to_agents()
     {
-        await using AgentPair pair = await AgentPair.StartAsync("--tls-directory", await MountedAsync("agent", TestAuthority.AgentName));
+        await using AgentPair pair = await AgentPair.HostAsync("--tls-directory", await MountedAsync("agent", TestAuthority.AgentName));
         string uid = await pair.CreateAsync("names");
         using X509Certificate2 theOperator = authority.Issue(TestAuthority.OperatorName);
         NbdClientException refused = await Should.ThrowAsync<NbdClientException>(
@@ -109,9 +109,9 @@ public sealed class TlsTests : IDisposable
         string broken = directory.File("broken");
         await (expired ? authority : foreign).MountAsync(broken, TestAuthority.AgentName, expired);
         string arbiter = directory.File("arb");
-        await using AgentUnderTest a = await AgentUnderTest.StartAsync(
+        await using AgentUnderTest a = await Hosted.StartAgentAsync(
             "a", directory.Path, arbiter, "--tls-directory", await MountedAsync("good", TestAuthority.AgentName));
-        await using AgentUnderTest b = await AgentUnderTest.StartAsync("b", directory.Path, arbiter, "--tls-directory", broken);
+        await using AgentUnderTest b = await Hosted.StartAgentAsync("b", directory.Path, arbiter, "--tls-directory", broken);
         new VolumeRecordFile(arbiter, "v").TryCreate(new("v", 1, "a", "b", SecondaryState.Syncing)).Done.ShouldBeTrue();
         await b.Client.PrepareAsync(Request("v", 1, Role.Secondary));
         await a.Client.PrepareAsync(Request("v", 1, Role.Primary));
@@ -141,7 +141,7 @@ public sealed class TlsTests : IDisposable
     public async Task Certificates_and_authority_are_exchanged_under_a_running_pair()
     {
         string mounted = await MountedAsync("agent", TestAuthority.AgentName);
-        await using AgentPair pair = await AgentPair.StartAsync("--tls-directory", mounted);
+        await using AgentPair pair = await AgentPair.HostAsync("--tls-directory", mounted);
         (AgentUnderTest agent, int port) = await StartOverTcpAsync(mounted);
         await using AgentUnderTest disposed = agent;
         using X509Certificate2 before = authority.Issue(TestAuthority.OperatorName);
@@ -211,7 +211,7 @@ public sealed class TlsTests : IDisposable
         int port = LoopbackPort.FindFree();
         string socket = Path.Combine(directory.Path, "c", "grpc.sock");
         return (
-            await AgentUnderTest.StartAsync(
+            await Hosted.StartAgentAsync(
                 "c", directory.Path, directory.File("arb"), "--tls-directory", tlsDirectory,
                 "--grpc-listen", $"unix:{socket},127.0.0.1:{port}"),
             port);

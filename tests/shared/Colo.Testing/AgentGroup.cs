@@ -21,6 +21,7 @@ public sealed class AgentGroup : IAsyncDisposable
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly ConcurrentDictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
     private readonly string[] arguments;
+    private readonly ProgramHost? host;
     private bool isReusable;
 
     static AgentGroup() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
@@ -32,7 +33,7 @@ public sealed class AgentGroup : IAsyncDisposable
         }
     };
 
-    private AgentGroup(string[] arguments) => this.arguments = arguments;
+    private AgentGroup(string[] arguments, ProgramHost? host = null) => (this.arguments, this.host) = (arguments, host);
 
     /// <summary>Contains a directory for each agent.</summary>
     public string Root => directory.Path;
@@ -41,6 +42,9 @@ public sealed class AgentGroup : IAsyncDisposable
 
     /// <summary>A group whose agents no other test uses, before or after.</summary>
     public static AgentGroup Create(params string[] arguments) => new(arguments);
+
+    /// <summary>Like <see cref="Create"/>, but the agents run in the test's process.</summary>
+    public static AgentGroup CreateIn(ProgramHost host, params string[] arguments) => new(arguments, host);
 
     /// <summary>Its agents may have served earlier tests. Their logs start anew, but their counters do not.</summary>
     public static AgentGroup Borrow(params string[] arguments)
@@ -51,8 +55,7 @@ public sealed class AgentGroup : IAsyncDisposable
     }
 
     /// <summary>Starts the node's agent, unless it runs already.</summary>
-    /// <param name="launcher">See <see cref="AgentUnderTest.Launcher"/>. Only for a group of <see cref="Create"/>.</param>
-    public async Task<AgentUnderTest> StartAsync(string node, params string[] launcher)
+    public async Task<AgentUnderTest> StartAsync(string node)
     {
         if (agents.TryGetValue(node, out AgentUnderTest? running))
         {
@@ -66,7 +69,7 @@ public sealed class AgentGroup : IAsyncDisposable
             return running;
         }
 
-        return agents[node] = await AgentUnderTest.StartUnderAsync(launcher, node, Root, ArbiterDirectory, arguments);
+        return agents[node] = await AgentUnderTest.StartInAsync(host, node, Root, ArbiterDirectory, arguments);
     }
 
     /// <summary>Empties or kills each agent, so that its pool can be unmounted.</summary>
@@ -119,7 +122,7 @@ public sealed class AgentGroup : IAsyncDisposable
     /// <summary>Deletes the agent's volumes. Returns true if it is like a new agent afterwards.</summary>
     private static async Task<bool> TryEmptyAsync(AgentUnderTest agent)
     {
-        if (agent is not { HasExited: false, Clock: null, OtherPool: null, PoolName: "default" })
+        if (agent is not { HasExited: false, Clock: null, Launcher: [], Host: null, OtherPool: null, PoolName: "default" })
         {
             return false;
         }

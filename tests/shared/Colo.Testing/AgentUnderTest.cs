@@ -5,12 +5,13 @@ using Grpc.Net.Client;
 
 namespace Colo.Testing;
 
-/// <summary>A real colo-agent process. A restart keeps its directory and its ports.</summary>
+/// <summary>A real colo-agent, by default in its own process. A restart keeps its directory and its ports.</summary>
 public sealed class AgentUnderTest : IAsyncDisposable
 {
     private readonly AgentCommandLine commandLine;
     private readonly IReadOnlyList<string> extra;
     private RunningTool? process;
+    private HostedProgram? hosted;
 
     /// <summary>Prepares an agent without starting it.</summary>
     /// <param name="node">The node's name.</param>
@@ -38,8 +39,11 @@ public sealed class AgentUnderTest : IAsyncDisposable
     /// <summary>Directory of the record files. Empty if the agent has none.</summary>
     public string ArbiterDirectory { get; init; } = "";
 
-    /// <summary>A command that runs the agent, such as setpriv.</summary>
-    public IReadOnlyList<string> Launcher { get; init; } = [];
+    /// <summary>A command that runs the agent, such as setpriv. Applies to the next start.</summary>
+    public IReadOnlyList<string> Launcher { get; set; } = [];
+
+    /// <summary>Runs the agent in the test's process, where it cannot be killed or frozen. Applies to the next start.</summary>
+    public ProgramHost? Host { get; set; }
 
     /// <summary>Applies to the next start. Null means the machine's clock.</summary>
     public SkewedClock? Clock { get; set; }
@@ -75,25 +79,34 @@ public sealed class AgentUnderTest : IAsyncDisposable
     public string MetricsAddress => commandLine.MetricsAddress;
 
     /// <summary>The output since the last start or <see cref="ClearLog"/>.</summary>
-    public string Log => process is null ? "" : process.Output + process.Error;
+    public string Log => process is null ? hosted?.Log ?? "" : process.Output + process.Error;
 
-    public int Pid => process!.Pid;
+    public int Pid => OwnProcess.Pid;
 
-    public bool HasExited => process!.Process.HasExited;
+    public bool HasExited => hosted?.HasExited ?? OwnProcess.Process.HasExited;
+
+    private RunningTool OwnProcess => process ?? throw new InvalidOperationException($"the agent of {Node} has no process of its own");
 
     /// <summary>Starts an agent in a subdirectory of <paramref name="root"/> and waits until it answers.</summary>
     public static Task<AgentUnderTest> StartAsync(string node, string root, string arbiter, params string[] extra) =>
         StartUnderAsync([], node, root, arbiter, extra);
 
-    public static async Task<AgentUnderTest> StartUnderAsync(
-        string[] launcher, string node, string root, string arbiter, params string[] extra)
+    public static Task<AgentUnderTest> StartUnderAsync(
+        string[] launcher, string node, string root, string arbiter, params string[] extra) =>
+        StartNewAsync(launcher, null, node, root, arbiter, extra);
+
+    public static Task<AgentUnderTest> StartInAsync(ProgramHost? host, string node, string root, string arbiter, params string[] extra) =>
+        StartNewAsync([], host, node, root, arbiter, extra);
+
+    private static async Task<AgentUnderTest> StartNewAsync(
+        string[] launcher, ProgramHost? host, string node, string root, string arbiter, string[] extra)
     {
         // "node-a" gets the directory "a", because the path of the socket directory may have only 31 characters.
         string directory = Path.Combine(root, node.Split('-')[^1]);
 
         // These tests inject faults into files, and no control plane repairs a secondary that reports one.
         extra = extra.Contains("--self-check-interval") ? extra : [.. extra, "--self-check-interval", "1h"];
-        AgentUnderTest agent = new(node, directory, extra) { ArbiterDirectory = arbiter, Launcher = launcher };
+        AgentUnderTest agent = new(node, directory, extra) { ArbiterDirectory = arbiter, Launcher = launcher, Host = host };
         try
         {
             await agent.StartAsync();
@@ -151,22 +164,22 @@ public sealed class AgentUnderTest : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts or restarts the process and returns at once.</summary>
+    /// <summary>Starts or restarts the agent and returns at once.</summary>
     public void Launch()
     {
-        string[] command =
+        string[] arguments =
         [
-            .. Launcher,
-            AgentCommandLine.Program,
             .. (commandLine with { PoolName = PoolName }).Arguments("--retry-interval", "100ms"),
             .. ArbiterDirectory.Length == 0 ? Array.Empty<string>() : ["--arbiter-directory", ArbiterDirectory],
             .. OtherPool is null ? Array.Empty<string>() : ["--pool", $"other={OtherPool}"],
             .. extra,
         ];
-        process = RunningTool.Start(command[0], command[1..], Clock?.Environment);
+        string[] command = [.. Launcher, AgentCommandLine.Program, .. arguments];
+        process = Host is null ? RunningTool.Start(command[0], command[1..], Clock?.Environment) : null;
+        hosted = Host is null ? null : new(Host, arguments);
     }
 
-    /// <summary>Starts or restarts the process and waits until it answers.</summary>
+    /// <summary>Starts or restarts the agent and waits until it answers.</summary>
     public Task StartAsync()
     {
         Launch();
@@ -178,20 +191,25 @@ public sealed class AgentUnderTest : IAsyncDisposable
     /// <summary>Sends SIGKILL and waits for the exit.</summary>
     public async Task KillAsync()
     {
-        process!.Process.Kill();
-        await process.Process.WaitForExitAsync();
+        OwnProcess.Process.Kill();
+        await OwnProcess.Process.WaitForExitAsync();
     }
 
-    /// <summary>Sends SIGTERM and returns the exit status.</summary>
+    /// <summary>Sends SIGTERM, or stops a hosted agent in the same way. Returns the exit status.</summary>
     public async Task<int> TerminateAsync()
     {
+        if (hosted is not null)
+        {
+            return await hosted.StopAsync();
+        }
+
         await SignalAsync("TERM");
         return await WaitForExitAsync();
     }
 
-    public void ClearLog() => process!.ClearOutput();
+    public void ClearLog() => OwnProcess.ClearOutput();
 
-    public async Task<int> WaitForExitAsync() => (await process!.WaitAsync()).ExitCode;
+    public async Task<int> WaitForExitAsync() => (await OwnProcess.WaitAsync()).ExitCode;
 
     public async Task SignalAsync(string signal) => (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
 
@@ -231,6 +249,7 @@ public sealed class AgentUnderTest : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         Channel.Dispose();
+        await (hosted?.StopAsync() ?? Task.CompletedTask);
         if (process is not null)
         {
             if (!HasExited)

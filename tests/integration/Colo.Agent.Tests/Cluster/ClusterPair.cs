@@ -5,7 +5,7 @@ using Colo.Testing.Kube;
 namespace Colo.Agent.Tests.Cluster;
 
 /// <summary>
-/// Two agent processes, a and b, in a cluster that is a real API server and nothing else. They act as a user who has the rights that the
+/// Two agents, a and b, in a cluster that is a real API server and nothing else. They act as a user who has the rights that the
 /// chart gives to agents and no more; the test is the control plane.
 /// </summary>
 public sealed class ClusterPair : IAsyncDisposable
@@ -32,6 +32,7 @@ public sealed class ClusterPair : IAsyncDisposable
 
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly k8s.Kubernetes client;
+    private string[] hosted = [];
 
     private ClusterPair(KubeApiServer server, string @namespace)
     {
@@ -49,31 +50,34 @@ public sealed class ClusterPair : IAsyncDisposable
 
     public AgentUnderTest B { get; private set; } = null!;
 
-    public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace)
+    /// <param name="hosted">The nodes whose agents run in the test's process.</param>
+    public static async Task<ClusterPair> StartAsync(KubeApiServer server, string @namespace, params string[] hosted)
     {
-        ClusterPair pair = await PrepareAsync(server, @namespace);
+        ClusterPair pair = await PrepareAsync(server, @namespace, hosted);
         (pair.A, pair.B) = await AgentUnderTest.BothAsync(pair.StartAgentAsync("a"), pair.StartAgentAsync("b"));
         return pair;
     }
 
-    public static async Task<ClusterPair> StartOnlyAAsync(KubeApiServer server, string @namespace)
+    /// <param name="hosted">The nodes whose agents run in the test's process.</param>
+    public static async Task<ClusterPair> StartOnlyAAsync(KubeApiServer server, string @namespace, params string[] hosted)
     {
-        ClusterPair pair = await PrepareAsync(server, @namespace);
+        ClusterPair pair = await PrepareAsync(server, @namespace, hosted);
         pair.A = await pair.StartAgentAsync("a");
         return pair;
     }
 
-    private static async Task<ClusterPair> PrepareAsync(KubeApiServer server, string @namespace)
+    private static async Task<ClusterPair> PrepareAsync(KubeApiServer server, string @namespace, string[] hosted)
     {
         await server.InstallCrdAsync();
         await server.Admin.ApplyAsync(Rights.Replace("NAMESPACE", @namespace, StringComparison.Ordinal));
-        return new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent") };
+        return new(server, @namespace) { AgentKubeconfig = await server.KubeconfigForUserAsync($"{@namespace}-agent"), hosted = hosted };
     }
 
     /// <param name="node">Its name.</param>
-    /// <param name="root">The directory for the agent's disks. Null: use the pair's directory.</param>
-    public Task<AgentUnderTest> StartAgentAsync(string node, TempDirectory? root = null) => AgentUnderTest.StartAsync(
-        node,
+    /// <param name="root">The directory for the agent's disks. Null: use the pair's directory. Otherwise it is a process.</param>
+    public Task<AgentUnderTest> StartAgentAsync(string node, TempDirectory? root = null) => AgentUnderTest.StartInAsync(
+            root is null && hosted.Contains(node, StringComparer.Ordinal) ? Hosted.Agent : null,
+            node,
         (root ?? directory).Path,
         directory.File("no-files"),
         "--kubeconfig", AgentKubeconfig, "--kubernetes-namespace", Namespace, "--kubernetes-timeout", "1500ms");

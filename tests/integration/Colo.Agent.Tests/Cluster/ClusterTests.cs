@@ -15,7 +15,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task The_record_is_kept_in_the_objects_status_from_start_to_failover()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "b");
         string uid = await pair.CreateAsync("disk");
         VolumeRecordObject record = pair.Record("disk", uid);
         VolumeRecord inSync = (await record.ReadAsync(None)).ShouldNotBeNull();
@@ -33,6 +33,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
         await Guest.WriteAsync(pair.B.GuestUri(uid), 0x22, "0", "64k");
 
         // The former primary comes back, reads the record, and passes its guests on to the new one.
+        pair.A.Host = Hosted.Agent;
         await pair.A.StartAsync();
         await Eventually.TrueAsync(
             async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "the former primary is fenced");
@@ -45,10 +46,11 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_primary_that_restarts_queries_the_API_server_and_attaches_again_without_a_copy()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "b");
         string uid = await pair.CreateAsync("disk");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "0", "1M");
         (await pair.A.TerminateAsync()).ShouldBe(0);
+        pair.A.Host = Hosted.Agent;
         await pair.A.StartAsync();
         await Eventually.TrueAsync(
             async () => await pair.A.StatusAsync(uid) is { Connected: true, SecondaryState: SecondaryState.InSync, Resync: null },
@@ -62,7 +64,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     public async Task An_agent_without_Kubernetes_rejects_a_record_in_Kubernetes()
     {
         using TempDirectory directory = new(onTmpfs: true);
-        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("a", directory.Path, directory.File("arb"));
+        await using AgentUnderTest agent = await Hosted.StartAgentAsync("a", directory.Path, directory.File("arb"));
         PrepareRequest request = Request("v", 1, Role.Primary);
         request.Arbiter = new() { Kubernetes = true };
         RpcException refused = await Should.ThrowAsync<RpcException>(async () => await agent.Client.PrepareAsync(request));
@@ -73,7 +75,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task An_agent_in_a_cluster_rejects_a_record_in_a_file()
     {
-        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "a");
         using TempDirectory elsewhere = new();
         PrepareRequest request = pair.Request("disk", "v", 1, Role.Primary);
         request.Arbiter = new() { Directory = elsewhere.Path };
@@ -85,7 +87,7 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task During_an_API_outage_a_healthy_pair_keeps_writing_and_a_lost_secondary_holds_writes()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "a");
         string uid = await pair.CreateAsync("disk");
         string guest = pair.A.GuestUri(uid);
         await using GuestWriter writer = GuestWriter.Start(
@@ -124,11 +126,12 @@ public sealed class ClusterTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_primary_that_starts_during_an_API_outage_holds_its_guest_until_the_outage_ends()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "b");
         string uid = await pair.CreateAsync("disk");
         await Guest.WriteAsync(pair.A.GuestUri(uid), 7, "0", "1M");
         await pair.A.KillAsync();
         await kube.Server.FreezeAsync();
+        pair.A.Host = Hosted.Agent;
         await pair.A.StartAsync();
         VolumeStatus waiting = await pair.A.StatusAsync(uid);
         waiting.State.ShouldBe(ReplicaState.WaitingArbiter);

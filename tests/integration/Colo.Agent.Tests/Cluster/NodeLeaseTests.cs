@@ -10,7 +10,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task An_agent_renews_its_lease_and_publishes_its_addresses_in_it()
     {
-        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "a");
         JsonNode first = await LeaseAsync(pair, "a");
         ((string?)first["spec"]!["holderIdentity"]).ShouldBe("a");
         ((int?)first["spec"]!["leaseDurationSeconds"]).ShouldBe(3);
@@ -29,6 +29,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
         string before = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         await pair.A.KillAsync();
+        pair.A.Host = Hosted.Agent;
         await pair.A.StartAsync();
         await Eventually.TrueAsync(
             async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") != before, "its new life holds the lease");
@@ -42,7 +43,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_second_agent_with_the_same_node_name_exits_with_the_reason_and_the_first_continues()
     {
-        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: "a");
         string first = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
         using TempDirectory otherDisks = new(onTmpfs: true);
         await using AgentUnderTest second = await pair.StartAgentAsync("a", otherDisks);
@@ -55,7 +56,7 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     [Fact]
     public async Task A_clone_of_the_primarys_node_exits_without_touching_the_record()
     {
-        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: ["a", "b"]);
         string uid = await pair.CreateAsync("cloned");
         Contracts.VolumeRecord? before = await pair.Record("cloned", uid).ReadAsync(CancellationToken.None);
         using TempDirectory root = new(onTmpfs: true);

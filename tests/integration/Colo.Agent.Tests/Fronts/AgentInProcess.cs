@@ -1,5 +1,3 @@
-using Colo.Agent.Hosting;
-using Colo.Agent.Options;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Testing;
@@ -12,8 +10,6 @@ namespace Colo.Agent.Tests.Fronts;
 /// <summary>A whole agent in the test's process, so that the test can open its fronts.</summary>
 public sealed class AgentInProcess : IAsyncDisposable
 {
-    private static readonly Lock Building = new();
-
     private readonly WebApplication app;
     private readonly GrpcChannel channel;
 
@@ -33,7 +29,8 @@ public sealed class AgentInProcess : IAsyncDisposable
     public static async Task<AgentInProcess> StartAsync(AgentCommandLine commandLine, params IEnumerable<string> extra)
     {
         Directory.CreateDirectory(commandLine.Root);
-        AgentInProcess agent = new(BuildWithoutConsole(commandLine.Arguments(["--retry-interval", "100ms", .. extra])), commandLine.Root);
+        IReadOnlyList<string> arguments = commandLine.Arguments(["--retry-interval", "100ms", .. extra]);
+        AgentInProcess agent = new(Hosted.BuildAgent(arguments, log: _ => { }), commandLine.Root);
         await agent.app.StartAsync();
         return agent;
     }
@@ -49,22 +46,5 @@ public sealed class AgentInProcess : IAsyncDisposable
         channel.Dispose();
         await app.StopAsync();
         await app.DisposeAsync();
-    }
-
-    private static WebApplication BuildWithoutConsole(IReadOnlyList<string> arguments)
-    {
-        lock (Building)
-        {
-            TextWriter console = Console.Out;
-            Console.SetOut(TextWriter.Null);
-            try
-            {
-                return AgentHost.Build(AgentOptions.Command().Read(arguments));
-            }
-            finally
-            {
-                Console.SetOut(console);
-            }
-        }
     }
 }

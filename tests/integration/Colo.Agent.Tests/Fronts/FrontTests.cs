@@ -14,8 +14,11 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
 {
     private const int Writes = 100;
 
-    [Theory]
-    [InlineData("x", "a")]
+    [Fact]
+    public Task Writes_survive_switchovers_a_kill_and_a_failover_to_the_fronts_node() =>
+        Writes_survive_switchovers_a_kill_and_a_failover_without_an_error("x", "a");
+
+    [Theory, Trait("Run", "faults")]
     [InlineData("a", "x")]
     [InlineData("a", "b")]
     public async Task Writes_survive_switchovers_a_kill_and_a_failover_without_an_error(string primary, string secondary)

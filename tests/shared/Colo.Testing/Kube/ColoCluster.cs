@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Text.Json.Nodes;
 using Colo.Testing.Local;
@@ -5,11 +6,16 @@ using Colo.Testing.Local;
 namespace Colo.Testing.Kube;
 
 /// <summary>
-/// Real agents in one namespace of a real API server, without kubelets. Agents and operator run as processes with the permissions of the
+/// Real agents in one namespace of a real API server, without kubelets. Agents and operator run with the permissions of the
 /// chart's service accounts.
 /// </summary>
 public sealed class ColoCluster : IAsyncDisposable
 {
+    private const string AnyNamespace = "namespace-placeholder";
+
+    /// <summary>The output of helm by its arguments, for <see cref="AnyNamespace"/>.</summary>
+    private static readonly ConcurrentDictionary<string, Lazy<Task<string>>> Renderings = new(StringComparer.Ordinal);
+
     private readonly TempDirectory directory = new(onTmpfs: true);
     private readonly Dictionary<string, AgentUnderTest> agents = new(StringComparer.Ordinal);
     private string agentKubeconfig = "";
@@ -54,11 +60,17 @@ public sealed class ColoCluster : IAsyncDisposable
     public Task<AgentUnderTest> AddNodeAsync(string letter, SkewedClock? clock, params IReadOnlyList<string> extra) =>
         AddNodeAsync(letter, agentKubeconfig, clock, extra);
 
+    /// <summary>Adds a node whose agent runs in the test's process.</summary>
+    public Task<AgentUnderTest> HostNodeAsync(ProgramHost host, string letter, params IReadOnlyList<string> extra) =>
+        AddNodeAsync(letter, agentKubeconfig, null, extra, host);
+
     /// <param name="letter">The start of the node's name.</param>
     /// <param name="kubeconfig">How its agent reaches the API server.</param>
     /// <param name="clock">Null: the machine's.</param>
     /// <param name="extra">More arguments of the agent.</param>
-    public async Task<AgentUnderTest> AddNodeAsync(string letter, string kubeconfig, SkewedClock? clock, IReadOnlyList<string> extra)
+    /// <param name="host">Null: the agent is a process.</param>
+    public async Task<AgentUnderTest> AddNodeAsync(
+        string letter, string kubeconfig, SkewedClock? clock, IReadOnlyList<string> extra, ProgramHost? host = null)
     {
         string name = Node(letter);
         await Server.CreateAsync("/api/v1/nodes", name, new JsonObject { ["kubernetes.io/hostname"] = name });
@@ -67,6 +79,7 @@ public sealed class ColoCluster : IAsyncDisposable
         {
             Clock = clock,
             Launcher = Launcher,
+            Host = host,
         };
         agents[name] = agent;
         agent.Launch();
@@ -174,14 +187,21 @@ public sealed class ColoCluster : IAsyncDisposable
     /// <summary>Applies some templates of the chart. Colo.Chart.Tests validates them, which is slow.</summary>
     public async Task InstallAsync(IReadOnlyList<string> templates, params IReadOnlyList<string> helmArguments)
     {
+        string key = string.Join(' ', [.. templates, .. helmArguments]);
+        string manifests = await Renderings.GetOrAdd(key, new Lazy<Task<string>>(() => RenderAsync(templates, helmArguments))).Value;
+        await Admin.ApplyAsync(manifests.Replace(AnyNamespace, Namespace, StringComparison.Ordinal), "--server-side", "--validate=false");
+    }
+
+    private static async Task<string> RenderAsync(IReadOnlyList<string> templates, IReadOnlyList<string> helmArguments)
+    {
         ToolResult chart = await Tool.RunAsync(
             await KubePrograms.PathOfAsync("helm"),
             [
-                "template", Namespace, Path.Combine(Built.Repository, "charts", "colo-operator"), "--namespace", Namespace,
+                "template", AnyNamespace, Path.Combine(Built.Repository, "charts", "colo-operator"), "--namespace", AnyNamespace,
                 "--set", "crds.install=false",
                 "--set", "serviceAccounts.operator.name=colo-operator", "--set", "serviceAccounts.agent.name=colo-agent",
                 .. templates.Select(template => $"--show-only=templates/{template}"), .. helmArguments,
             ]);
-        await Admin.ApplyAsync(chart.EnsureSuccess(), "--server-side", "--validate=false");
+        return chart.EnsureSuccess();
     }
 }
