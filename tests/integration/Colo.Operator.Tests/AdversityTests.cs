@@ -9,12 +9,12 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
 {
     protected override IReadOnlyList<string> Letters => [];
 
-    [Fact]
+    [Fact, Trait("Run", "faults")]
     public async Task Clocks_that_are_days_apart_neither_fail_a_volume_over_nor_keep_it_from_it()
     {
         await Cluster.AddNodeAsync("a", new SkewedClock("+2d"));
         await Cluster.AddNodeAsync("b", new SkewedClock("+5h"));
-        StartOperator();
+        await HostOperatorAsync();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(200, "a guest writes");
@@ -40,8 +40,8 @@ public sealed class AdversityTests(KubeApiServerFixture kube) : ClusterTest(kube
         AgentUnderTest? real = null;
         await using OlderAgent older = await OlderAgent.StartAsync(() => real!.GrpcPort);
         real = await Cluster.AddNodeAsync("a", "--grpc-advertise", $"127.0.0.1:{older.Port}");
-        await Cluster.AddNodeAsync("b");
-        StartOperator();
+        await HostNodesAsync("b");
+        await HostOperatorAsync();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await Cluster.EventAsync("v", "AgentOutdated");
         await using GuestWriter guest = StartGuest();

@@ -30,7 +30,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     [Fact]
     public async Task Each_nodes_agent_is_given_a_certificate_of_its_own_and_a_pair_replicates_with_them()
     {
-        StartSigningOperator();
+        await HostSignerAsync();
         await AddAgentAsync("a", "a");
         await AddAgentAsync("b", "b");
         await ProtectedVolumeAsync();
@@ -51,7 +51,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     [Fact]
     public async Task An_agent_that_requests_another_nodes_certificate_is_denied_with_a_reason()
     {
-        StartSigningOperator();
+        await HostSignerAsync();
         AgentUnderTest agent = await AddAgentAsync("b", podOnNode: "a");
         string words = $"may have a certificate for {Cluster.Node("a")}.colo-agent, not for {Cluster.Node("b")}.colo-agent";
         await Eventually.TrueAsync(
@@ -64,7 +64,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     [Fact]
     public async Task A_token_that_is_bound_to_no_pod_gives_no_certificate()
     {
-        StartSigningOperator();
+        await HostSignerAsync();
         AgentUnderTest agent = await AddAgentAsync("a", podOnNode: null);
         await Eventually.TrueAsync(
             () => Task.FromResult(agent.Log.Contains("is not bound to a pod", StringComparison.Ordinal)),
@@ -74,13 +74,13 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
     [Fact]
     public async Task A_restarted_agent_keeps_its_certificate_and_one_that_has_expired_is_renewed()
     {
-        OperatorProcess signer = StartSigningOperator();
-        AgentUnderTest agent = await AddAgentAsync("a", "a");
+        MortalOperator signer = await HostSignerAsync();
+        AgentUnderTest agent = await AddAgentAsync("a", "a", isProcess: true);
         await GivenAsync("a", "");
         string first = File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt"));
 
         // An agent with a valid certificate starts without an operator.
-        await signer.KillAsync();
+        await signer.DisposeAsync();
         await agent.KillAsync();
         agent.Launch();
         await Eventually.TrueAsync(
@@ -95,8 +95,9 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
         }
 
         string worn = File.ReadAllText(Path.Combine(TlsOf("a"), "tls.crt"));
+        agent.Host = Hosted.Agent;
         agent.Launch();
-        StartSigningOperator();
+        await HostSignerAsync();
         await GivenAsync("a", worn);
         using X509Certificate2 renewed = CertificateOf("a");
         renewed.NotAfter.ShouldBeGreaterThan(DateTime.Now);
@@ -141,7 +142,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
                 made.IsSuccess.ShouldBeTrue(made.Body.ToJsonString());
             }
 
-            StartSigningOperator();
+            await HostSignerAsync();
             await AddAgentAsync("a", "a");
             await GivenAsync("a", "");
             (await RequestsAsync("flood", "a-")).Count(r => r!["status"]?["conditions"] is null)
@@ -182,7 +183,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
             .Select(r => r!.DeepClone()),
     ];
 
-    private OperatorProcess StartSigningOperator() => StartOperator(
+    private Task<MortalOperator> HostSignerAsync() => HostOperatorAsync(
         $"--tls-certificate-file={directory.File("operator")}/tls.crt", $"--tls-key-file={directory.File("operator")}/tls.key",
         $"--tls-ca-file={directory.File("operator")}/ca.crt", "--tls-node-names-required=true",
         $"--signing-certificate-file={directory.File("operator")}/ca.crt", $"--signing-key-file={directory.File("authority.key")}",
@@ -190,7 +191,7 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
 
     /// <param name="letter">The node that the agent claims to be on.</param>
     /// <param name="podOnNode">The node of the agent's pod. Null if its token is not bound to a pod.</param>
-    private async Task<AgentUnderTest> AddAgentAsync(string letter, string? podOnNode)
+    private async Task<AgentUnderTest> AddAgentAsync(string letter, string? podOnNode, bool isProcess = false)
     {
         string? pod = null;
         if (podOnNode is not null)
@@ -215,6 +216,6 @@ public sealed class AgentCertificateTests(KubeApiServerFixture kube) : ClusterTe
             "--tls-signer", "colo.dev/agent", "--tls-certificate-file", Path.Combine(TlsOf(letter), "tls.crt"),
             "--tls-key-file", Path.Combine(TlsOf(letter), "tls.key"), "--tls-ca-file", $"{directory.File("operator")}/ca.crt",
             "--tls-node-names-required", "true",
-        ]);
+        ], isProcess ? null : Hosted.Agent);
     }
 }

@@ -11,12 +11,20 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
     /// <summary>The names of PersistentVolumes are global.</summary>
     private string Volume => $"pvc-{Cluster.Namespace}";
 
+    protected override IReadOnlyList<string> Letters => [];
+
+    public override async ValueTask InitializeAsync()
+    {
+        await base.InitializeAsync();
+        await HostNodesAsync("a", "b");
+    }
+
     [Fact]
     public async Task A_volume_is_granted_only_to_the_node_of_its_pod_and_moves_when_that_node_is_lost()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
         await using ConsumerNode y = await ConsumerNode.StartAsync(Cluster, "y");
-        StartCsiOperator();
+        await HostCsiOperatorAsync();
         FrontStatus request = await CreateVolumeAsync();
         await Cluster.CreateClaimAsync("data", Volume);
         await Cluster.CreatePodAsync("first", x.Name, "data");
@@ -45,7 +53,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.CreateAsync(
             "/api/v1/nodes",
             $$"""{"metadata": {"name": "{{x.Name}}"}, "spec": {"taints": [{"key": "colo.dev/node-lost", "effect": "NoSchedule"}]} }""");
-        StartCsiOperator();
+        await HostCsiOperatorAsync();
         FrontStatus request = await CreateVolumeAsync();
         await Cluster.CreateClaimAsync("data", Volume);
         await Cluster.CreatePodAsync("first", x.Name, "data");
@@ -64,7 +72,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
     public async Task A_consumer_survives_a_lost_record_and_holds_up_the_deletion_until_it_is_done()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
-        OperatorProcess former = StartCsiOperator();
+        MortalOperator former = await HostCsiOperatorAsync();
         FrontStatus request = await CreateVolumeAsync();
         await Cluster.AnnotateAsync(Volume, $"colo.dev/claim={Cluster.Namespace}/data");
         await Cluster.CreatePodAsync("first", x.Name, "data");
@@ -72,11 +80,11 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
         long token = await GrantedAsync(x);
         string path = $"/apis/colo.dev/v1alpha1/namespaces/{Cluster.Namespace}/replicatedvolumes/{Volume}";
 
-        await former.KillAsync();
+        await former.DisposeAsync();
         await Cluster.Server.SendAsync(
             HttpMethod.Patch, path + "/status", new JsonObject { ["status"] = null }, "application/merge-patch+json");
         (await Cluster.StatusAsync(Volume, "consumers")).ShouldBeNull();
-        StartCsiOperator();
+        await HostCsiOperatorAsync();
         (await GrantedAsync(x)).ShouldBe(token);
 
         await Cluster.Server.SendAsync(HttpMethod.Delete, path);
@@ -90,7 +98,7 @@ public sealed class ConsumerTests(KubeApiServerFixture kube) : ClusterTest(kube)
     public async Task A_mirror_pod_and_a_pod_of_a_released_volume_get_no_grant()
     {
         await using ConsumerNode x = await ConsumerNode.StartAsync(Cluster, "x");
-        StartCsiOperator();
+        await HostCsiOperatorAsync();
         FrontStatus request = await CreateVolumeAsync();
         await Cluster.CreateClaimAsync("data", Volume);
         await Cluster.CreateAsync(

@@ -9,15 +9,20 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
     private const int MostLives = 60;
 
-    [Fact]
+    protected override IReadOnlyList<string> Letters => [];
+
+    [Fact, Trait("Run", "faults")]
     public async Task Operators_that_each_live_for_a_step_or_few_make_fail_over_rejoin_and_delete_a_volume()
     {
+        await Cluster.AddNodeAsync("a");
+        await Cluster.AddNodeAsync("b");
         await Cluster.CreateVolumeAsync("v");
         await LiveAsync("protected", PhaseIs("Protected"));
         (string primary, string secondary) = await PairAsync();
         await Cluster.Agents[primary].KillAsync();
         await LiveAsync("failed over", async () =>
             await Cluster.StatusAsync("v", "currentPrimary") == secondary && await Cluster.ConditionAsync("v", "Ready") == "True");
+        Cluster.Agents[primary].Host = Hosted.Agent;
         Cluster.Agents[primary].Launch();
         await LiveAsync("protected again", PhaseIs("Protected"));
         await Cluster.AnnotateAsync("v", $"colo.dev/switchover={primary}");
@@ -36,6 +41,8 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact, Trait("Run", "faults")]
     public async Task A_guest_loses_nothing_while_operators_and_agents_are_killed_at_random()
     {
+        await Cluster.AddNodeAsync("a");
+        await Cluster.AddNodeAsync("b");
         int seed = Random.Shared.Next();
         Say($"seed {seed}");
         Random random = new(seed);
@@ -69,6 +76,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task A_standby_takes_over_from_a_killed_leader_and_from_one_that_ends_in_order()
     {
+        await HostNodesAsync("a", "b");
         OperatorProcess first = StartCandidate("first");
         await LeaderIsAsync("first");
         OperatorProcess second = StartCandidate("second");
@@ -88,6 +96,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task An_operator_that_is_stopped_in_a_switchover_leaves_no_guest_waiting()
     {
+        await HostNodesAsync("a", "b");
         await using MortalOperator op = await MortalOperator.StartAsync(Cluster, steps: int.MaxValue, finishTimeout: "5m");
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
@@ -107,6 +116,8 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task A_leader_that_dies_with_its_node_is_replaced_before_its_Lease_is_over()
     {
+        await Cluster.AddNodeAsync("a");
+        await HostNodesAsync("b");
         string[] election = ["--leader-elect=true", "--leader-lease=30s"];
         (string firstIdentity, string secondIdentity) = ($"first@{Cluster.Node("a")}", $"second@{Cluster.Node("b")}");
         OperatorProcess first = StartOperator([.. election, $"--identity={firstIdentity}"]);

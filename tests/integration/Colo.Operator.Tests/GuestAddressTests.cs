@@ -13,11 +13,11 @@ public sealed class GuestAddressTests(KubeApiServerFixture kube) : ClusterTest(k
     {
         // The port of c stands for the Service. That node joins later, so it gets no replica.
         string address = $"127.0.0.1:{LoopbackPort.FindFree()}";
-        await AddNodeAsync("a", $"127.0.0.1:{LoopbackPort.FindFree()}");
-        await AddNodeAsync("b", $"127.0.0.1:{LoopbackPort.FindFree()}");
-        StartOperator("--guest-tcp=true", $"--guest-address=nbd://{address}");
-        (string primary, string secondary) = await ProtectedVolumeAsync();
-        await AddNodeAsync("c", address);
+        await Cluster.AddNodeAsync("a", ServesGuestsAt($"127.0.0.1:{LoopbackPort.FindFree()}"));
+        await Cluster.HostNodeAsync(Hosted.Agent, "b", ServesGuestsAt($"127.0.0.1:{LoopbackPort.FindFree()}"));
+        await HostOperatorAsync("--guest-tcp=true", $"--guest-address=nbd://{address}");
+        (string primary, string secondary) = await ProtectedVolumeAsync(WithPrimaryOn("a"));
+        await Cluster.HostNodeAsync(Hosted.Agent, "c", ServesGuestsAt(address));
         string uri = (await Cluster.StatusAsync("v", "endpoint.tcp")).ShouldNotBeNull();
         await Eventually.TrueAsync(async () => (await Tool.RunAsync("nbdinfo", "--size", uri)).ExitCode == 0, "c serves the disk");
         await using GuestWriter guest = GuestWriter.Start(uri, new() { Reconnect = false, ThinkTime = TimeSpan.FromMilliseconds(20) });
@@ -30,6 +30,5 @@ public sealed class GuestAddressTests(KubeApiServerFixture kube) : ClusterTest(k
         (await Cluster.StatusAsync("v", "endpoint.tcp")).ShouldBe(uri);
     }
 
-    private Task<AgentUnderTest> AddNodeAsync(string letter, string guestAddress) =>
-        Cluster.AddNodeAsync(letter, "--guest-listen", guestAddress, "--guest-nodes", "all");
+    private static string[] ServesGuestsAt(string address) => ["--guest-listen", address, "--guest-nodes", "all"];
 }

@@ -5,13 +5,17 @@ using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests;
 
-/// <summary>The operator may know a rule that the installed CRD lacks. This class changes the CRD, so it has its own API server.</summary>
-public sealed class InvalidSpecTests(KubeApiServerFixture own) : ClusterTest(own), IClassFixture<KubeApiServerFixture>
+/// <summary>The operator may know a rule that the installed CRD lacks. This class changes the CRD.</summary>
+[Collection(typeof(SpareApiServer))]
+public sealed class InvalidSpecTests(KubeApiServerFixture own) : ClusterTest(own)
 {
+    protected override IReadOnlyList<string> Letters => [];
+
     [Fact]
     public async Task An_invalid_spec_is_reported_and_nothing_is_done_until_it_is_corrected()
     {
-        StartOperator();
+        await HostNodesAsync("a", "b");
+        await HostOperatorAsync();
         await Cluster.Admin.OutputAsync(
             "patch", "crd", "replicatedvolumes.colo.dev", "--type=json", "-p",
             """[{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/spec/x-kubernetes-validations"}]""");

@@ -25,7 +25,7 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         // The volume waits for these two nodes, so it is placed on them however slowly they start.
         await Cluster.AddNodeAsync("a");
-        await Cluster.AddNodeAsync("b");
+        await HostNodesAsync("b");
         (string dead, string crashed, string volume) = (Cluster.Node("a"), Cluster.Node("x"), $"pvc-{Cluster.Namespace}");
         await CreateKubeletLeaseAsync(dead, seconds: 4);
         await CreateKubeletLeaseAsync(crashed, seconds: 4);
@@ -34,14 +34,14 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
         Task kubelets = Task.WhenAll(RenewAsync(dead, death.Token), RenewAsync(crashed, end.Token));
         try
         {
-            StartCsiOperator("--free-pods-of-lost-nodes=true");
+            await HostCsiOperatorAsync("--free-pods-of-lost-nodes=true");
             await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 2, "both agents run");
             await Cluster.CreateVolumeAsync(volume, $"size: 16Mi, placement: {{primaryNode: {dead}, secondaryNode: {Cluster.Node("b")}}}");
             await Cluster.PhaseAsync(volume, "Protected");
 
             // Two silent agents must not be the majority.
             await Cluster.AddNodeAsync("x");
-            await Cluster.AddNodeAsync("y");
+            await HostNodesAsync("y");
             await Eventually.TrueAsync(async () => await CountAgentLeasesAsync() == 4, "all agents run");
             await Cluster.CreateClaimAsync("data", volume);
             await Cluster.CreateClaimAsync("foreign", $"foreign-{Cluster.Namespace}", driver: "disks.example.com");
@@ -69,6 +69,7 @@ public sealed class LostNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
             (await TaintsAsync(dead)).ShouldContain(Taint);
             (await Cluster.StatusAsync(volume, "currentPrimary")).ShouldBe(Cluster.Node("b"));
 
+            Cluster["a"].Host = Hosted.Agent;
             await Cluster["a"].StartAsync();
             await Eventually.TrueAsync(async () => !(await TaintsAsync(dead)).Contains(Taint), "the taint is removed");
             (await Task.WhenAll(ExistsAsync("attached"), ExistsAsync("unrelated"), ExistsAsync("running"))).ShouldBe([true, true, true]);

@@ -8,13 +8,14 @@ namespace Colo.Operator.Tests;
 /// <summary>The record of a volume is part of its status. Any tool with the right to write a status can remove it.</summary>
 public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
-    /// <summary>The two spare nodes could hold a new, empty pair of replicas.</summary>
-    protected override IReadOnlyList<string> Letters => ["a", "b", "x", "y"];
+    protected override IReadOnlyList<string> Letters => [];
 
     [Fact]
     public async Task A_status_that_is_removed_or_made_invalid_while_the_guest_writes_costs_neither_a_copy_nor_a_write()
     {
-        StartOperator();
+        // The two spare nodes could hold a new, empty pair of replicas.
+        await HostNodesAsync("a", "b", "x", "y");
+        await HostOperatorAsync();
         (string primary, string secondary) = await ProtectedVolumeAsync();
         string? id = await Cluster.StatusAsync("v", "recordId");
         long revision = await RevisionAsync();

@@ -6,13 +6,14 @@ namespace Colo.Operator.Tests;
 
 public sealed class RemovedNodeTests(KubeApiServerFixture kube) : ClusterTest(kube)
 {
-    protected override IReadOnlyList<string> Letters => ["a", "b"];
+    protected override IReadOnlyList<string> Letters => [];
 
     [Fact]
     public async Task An_agent_whose_Node_was_deleted_gets_no_new_copy()
     {
+        await HostNodesAsync("a", "b");
         await Cluster.Admin.RunAsync("delete", "--raw", $"/api/v1/nodes/{Cluster.Node("b")}");
-        StartOperator();
+        await HostOperatorAsync();
 
         await Cluster.CreateVolumeAsync("v");
 
@@ -25,8 +26,10 @@ public sealed class RemovedNodeTests(KubeApiServerFixture kube) : ClusterTest(ku
     [Fact]
     public async Task A_deletion_continues_without_a_dead_node_and_reports_what_is_left_there()
     {
-        StartOperator("--deletion-grace=4s");
-        (_, string secondary) = await ProtectedVolumeAsync();
+        await HostNodesAsync("a");
+        await Cluster.AddNodeAsync("b");
+        await HostOperatorAsync("--deletion-grace=4s");
+        (_, string secondary) = await ProtectedVolumeAsync(WithPrimaryOn("a"));
         await Cluster.Agents[secondary].KillAsync();
         await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
         (await Cluster.ExistsAsync("v")).ShouldBeFalse();

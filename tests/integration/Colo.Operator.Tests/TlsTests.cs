@@ -23,15 +23,17 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         foreach (string letter in new[] { "a", "b" })
         {
             await authority.MountAsync(SecretOf(Cluster.Node(letter)), $"{Cluster.Node(letter)}.colo-agent");
-            await Cluster.AddNodeAsync(letter, "--tls-directory", SecretOf(Cluster.Node(letter)), "--tls-node-names-required", "true");
         }
 
         await authority.MountAsync(SecretOf("operator"), TestAuthority.OperatorName);
     }
 
+    [Fact]
+    public Task A_foreign_certificate_and_that_of_another_node_are_named_and_cost_no_write() =>
+        An_agents_bad_certificate_is_named_and_costs_no_write("foreign", "another node");
+
     /// <summary>Two faults share a cluster. Four would reach the limit on a volume's Events.</summary>
-    [Theory]
-    [InlineData("foreign", "another node")]
+    [Theory, Trait("Run", "faults")]
     [InlineData("expired", "operator")]
     public async Task An_agents_bad_certificate_is_named_and_costs_no_write(params string[] names)
     {
@@ -42,8 +44,10 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
             ("another node", "its certificate is for other.colo-agent, but must be for"),
             ("operator", "its certificate is for colo-operator, but must be for"),
         ];
-        StartSecureOperator();
-        (_, string secondary) = await ProtectedVolumeAsync();
+        await Cluster.HostNodeAsync(Hosted.Agent, "a", TlsOf("a"));
+        await Cluster.AddNodeAsync("b", TlsOf("b"));
+        await HostSecureOperatorAsync();
+        (_, string secondary) = await ProtectedVolumeAsync(WithPrimaryOn("a"));
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(50, "a guest writes");
 
@@ -61,6 +65,7 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
                     _ => $"{secondary}.colo-agent",
                 },
                 expired: fault == "expired");
+            agent.Host = fault == names[^1] ? Hosted.Agent : null;
             agent.Launch();
             await ToldAsync(secondary, words);
             await Eventually.TrueAsync(async () => await UnreachableEventsAsync() > events, $"{fault}: a new Event reports it");
@@ -75,7 +80,7 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         }
     }
 
-    [Fact]
+    [Fact, Trait("Run", "faults")]
     public async Task The_operators_bad_certificate_is_named_and_costs_no_write()
     {
         (string Fault, string Words)[] faults =
@@ -84,7 +89,9 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
             ("expired", "this program's own certificate (CN=colo-operator) is valid from"),
             ("agent", "must be for colo-operator"),
         ];
-        OperatorProcess running = StartSecureOperator();
+        await Cluster.HostNodeAsync(Hosted.Agent, "a", TlsOf("a"));
+        await Cluster.HostNodeAsync(Hosted.Agent, "b", TlsOf("b"));
+        MortalOperator running = await HostSecureOperatorAsync();
         (string primary, _) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(50, "a guest writes");
@@ -92,10 +99,10 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
         foreach ((string fault, string words) in faults)
         {
             int events = await UnreachableEventsAsync();
-            await running.KillAsync();
+            await running.DisposeAsync();
             await (fault == "foreign" ? foreign : authority).MountAsync(
                 SecretOf("operator"), fault == "agent" ? $"{primary}.colo-agent" : TestAuthority.OperatorName, expired: fault == "expired");
-            running = StartSecureOperator();
+            running = await HostSecureOperatorAsync();
             await ToldAsync(primary, words);
             await Eventually.TrueAsync(async () => await UnreachableEventsAsync() > events, $"{fault}: a new Event reports it");
             await guest.WaitForWritesAsync(50, "the guest does not notice");
@@ -136,7 +143,9 @@ public sealed class TlsTests(KubeApiServerFixture kube) : ClusterTest(kube)
 
     private string SecretOf(string who) => directory.File(who);
 
-    private OperatorProcess StartSecureOperator() => StartOperator(
+    private string[] TlsOf(string letter) => ["--tls-directory", SecretOf(Cluster.Node(letter)), "--tls-node-names-required", "true"];
+
+    private Task<MortalOperator> HostSecureOperatorAsync() => HostOperatorAsync(
         $"--tls-certificate-file={SecretOf("operator")}/tls.crt", $"--tls-key-file={SecretOf("operator")}/tls.key",
         $"--tls-ca-file={SecretOf("operator")}/ca.crt", "--tls-node-names-required=true");
 

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Nbd.Client;
 using Colo.Testing;
 using Colo.Testing.Kube;
@@ -8,13 +9,15 @@ namespace Colo.Operator.Tests.Kit;
 public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
 {
     private readonly List<OperatorProcess> operators = [];
+    private readonly List<MortalOperator> hostedOperators = [];
+    private readonly ConcurrentQueue<string> hostedLog = new();
 
     protected ColoCluster Cluster { get; set; } = null!;
 
     /// <summary>The volume that the methods of this class use.</summary>
     protected string VolumeName { get; init; } = "v";
 
-    /// <summary>The initial nodes.</summary>
+    /// <summary>The initial nodes. Their agents are processes.</summary>
     protected virtual IReadOnlyList<string> Letters => ["a", "b"];
 
     public virtual async ValueTask InitializeAsync() =>
@@ -27,9 +30,29 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         return started;
     }
 
-    /// <summary>Starts an operator with CSI but without the provisioner, which would act on the claims of other tests.</summary>
-    protected OperatorProcess StartCsiOperator(params IReadOnlyList<string> more) =>
-        StartOperator(["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", .. more]);
+    /// <summary>Runs an operator in the test's process, which costs far less. Disposing it is like a crash.</summary>
+    private protected async Task<MortalOperator> HostOperatorAsync(params IReadOnlyList<string> more)
+    {
+        MortalOperator started = await MortalOperator.HostAsync(Cluster, hostedLog.Enqueue, more);
+        hostedOperators.Add(started);
+        return started;
+    }
+
+    /// <summary>Adds nodes whose agents run in the test's process; see <see cref="Hosted"/>.</summary>
+    protected async Task HostNodesAsync(params IReadOnlyList<string> letters)
+    {
+        foreach (string letter in letters)
+        {
+            await Cluster.HostNodeAsync(Hosted.Agent, letter);
+        }
+    }
+
+    /// <summary>Hosts an operator with CSI but without the provisioner, which would act on the claims of other tests.</summary>
+    private protected Task<MortalOperator> HostCsiOperatorAsync(params IReadOnlyList<string> more) =>
+        HostOperatorAsync(["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", .. more]);
+
+    /// <summary>A spec that lets a test know in advance which agent it will kill.</summary>
+    protected string WithPrimaryOn(string letter) => $"size: 16Mi, placement: {{primaryNode: {Cluster.Node(letter)}}}";
 
     /// <summary>Creates the volume, waits until it is Protected, and returns its nodes.</summary>
     protected async Task<(string Primary, string Secondary)> ProtectedVolumeAsync(string spec = "size: 16Mi")
@@ -60,6 +83,12 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         foreach (OperatorProcess one in operators)
         {
             Say($"---- operator\n{one.Log}");
+            await one.DisposeAsync();
+        }
+
+        Say($"---- hosted operators\n{string.Join('\n', hostedLog)}");
+        foreach (MortalOperator one in hostedOperators)
+        {
             await one.DisposeAsync();
         }
 

@@ -20,6 +20,7 @@ namespace Colo.Operator.Tests.Kit;
 internal sealed class MortalOperator : IAsyncDisposable
 {
     private readonly WebApplication app;
+    private bool isDisposed;
 
     private MortalOperator(WebApplication app, Mortality mortality) => (this.app, Mortality) = (app, mortality);
 
@@ -27,7 +28,8 @@ internal sealed class MortalOperator : IAsyncDisposable
 
     /// <summary>If <paramref name="isStep"/> is set, only these writes to the API server count as steps. It gets "METHOD PATH".</summary>
     public static async Task<MortalOperator> StartAsync(
-        ColoCluster cluster, int steps, Func<string, bool>? isStep = null, string finishTimeout = "0s", params IReadOnlyList<string> more)
+        ColoCluster cluster, int steps, Func<string, bool>? isStep = null, string finishTimeout = "0s", Action<string>? log = null,
+        params IReadOnlyList<string> more)
     {
         Mortality mortality = new(steps);
         string[] arguments = cluster.OperatorArguments(
@@ -36,6 +38,11 @@ internal sealed class MortalOperator : IAsyncDisposable
         {
             services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(
                 Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality, isStep ?? IsVolumeWrite)));
+            if (log is not null)
+            {
+                services.RedirectLog(log);
+            }
+
             if (isStep is null)
             {
                 services.AddSingleton<IAgents>(s => new MortalAgents(s.GetRequiredService<AgentWatcher>(), mortality));
@@ -45,12 +52,22 @@ internal sealed class MortalOperator : IAsyncDisposable
         return new(app, mortality);
     }
 
+    /// <summary>Starts an operator that runs until it is disposed.</summary>
+    public static Task<MortalOperator> HostAsync(ColoCluster cluster, Action<string>? log, params IReadOnlyList<string> more) =>
+        StartAsync(cluster, steps: 1, isStep: _ => false, log: log, more: more);
+
     /// <summary>Stops the operator as SIGTERM does. The operator has seen the request when this returns its task.</summary>
     public Task StopAsync() =>
         app.Services.GetServices<IHostedService>().OfType<BackgroundService>().Single().StopAsync(CancellationToken.None);
 
     public async ValueTask DisposeAsync()
     {
+        if (isDisposed)
+        {
+            return;
+        }
+
+        isDisposed = true;
         Mortality.Kill();
         using CancellationTokenSource now = new(TimeSpan.FromSeconds(2));
         try

@@ -37,8 +37,8 @@ public sealed class StorageCluster : IAsyncLifetime
             "persistentvolume-binder-controller", "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller");
         await server.CreateAsync("/api/v1/namespaces", Namespace);
         Colo = await ColoCluster.StartAsync(server, Namespace);
-        await Colo.AddNodeAsync("a", "--source-allow", "127.0.0.1/32");
-        await Colo.AddNodeAsync("b", "--source-allow", "127.0.0.1/32");
+        await Colo.HostNodeAsync(Hosted.Agent, "a", "--source-allow", "127.0.0.1/32");
+        await Colo.HostNodeAsync(Hosted.Agent, "b", "--source-allow", "127.0.0.1/32");
         await Colo.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_imagesources.yaml"));
     }
 
