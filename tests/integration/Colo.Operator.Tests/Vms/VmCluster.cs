@@ -21,7 +21,9 @@ public sealed class VmCluster(KubeApiServerFixture kube) : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await kube.Admin.OutputAsync("apply", "-f", Path.Combine(Built.Repository, "crds", "colo.dev_protectedvirtualmachines.yaml"));
-        Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), "a", "b");
+        Cluster = await ColoCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync());
+        await Cluster.HostNodeAsync(Hosted.Agent, "a");
+        await Cluster.HostNodeAsync(Hosted.Agent, "b");
         await Cluster.InstallAsync(["rbac-vm.yaml", "vm-policy.yaml"], "--set", "vm.enabled=true");
         await Eventually.TrueAsync(async () => (await kube.Server.SendAsync(HttpMethod.Get, Vms)).IsSuccess, "the CRD is served");
         StartOperator("colo-vm:1");
