@@ -26,10 +26,10 @@ fi
 # Some machines have a /dev/kvm that cannot run a guest.
 export COLO_VM_ACCELERATOR=${COLO_VM_ACCELERATOR:-tcg}
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
-readonly work rounds=${ROUNDS:-1} guest=10.77.0.10
+readonly work rounds=${ROUNDS:-1} guest=10.77.0.10 coloctl=src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl
 current=Start records=0 table=()
 
-local_() { "src/Colo.Cli/bin/${CONFIGURATION:-Release}/net10.0/coloctl" local "$@" --dir "$work/state"; }
+local_() { "$coloctl" local "$@" --dir "$work/state"; }
 vm() { local_ vm status -o json | jq -r ".status.$1"; }
 uri_of() { local_ status "$1" -o json | jq -r .status.endpoint.uri; }
 now_ms() { local t=${EPOCHREALTIME/[.,]/}; echo $((t / 1000)); }
@@ -47,6 +47,7 @@ clean_up() {
     local_ down >/dev/null && rm -rf "$work" && echo "The demo passed."
   else
     tail -n 15 "$work/state/control.log" 2>/dev/null | cut -c1-220 || true
+    timeout 5 "$coloctl" local vm console --dir "$work/state" </dev/null >"$work/console.log" 2>&1 || true
     local_ down --keep-data >/dev/null 2>&1 || true
     printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "$current" >&2
     exit 1
