@@ -127,14 +127,24 @@ internal sealed class SimThreads(SimProcess process) : ConnectionThreads
         }
 
         fibers.Add(fiber);
-        Monitor.Exit(gate);
+
+        // Like Monitor.Wait, this releases a lock that was entered several times.
+        int depth = 0;
+        for (; Monitor.IsEntered(gate); depth++)
+        {
+            Monitor.Exit(gate);
+        }
+
         try
         {
             fiber.Wait();
         }
         finally
         {
-            Monitor.Enter(gate);
+            for (; depth > 0; depth--)
+            {
+                Monitor.Enter(gate);
+            }
         }
     }
 
