@@ -69,7 +69,7 @@ public sealed partial class PrimaryReplica
         }
 
         // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
-        if (!options.AcceptsOlderCopy && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
+        if (!records.IsAccepted && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
         {
             // The secondary may lie, so this node must also have rebooted or lost its cache.
             isRolledBack |= isRecordedInSync && (own.HasNewLife || options.HasRebooted);

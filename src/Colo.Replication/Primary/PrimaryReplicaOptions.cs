@@ -21,7 +21,7 @@ public sealed record PrimaryReplicaOptions
     public Term ForcedTerm { get; init; }
 
     /// <summary>The user has accepted this copy, so it serves although it never had the generation that the record names.</summary>
-    public bool AcceptsOlderCopy { get; init; }
+    public Func<VolumeRecord, bool> AcceptsOlderCopy { get; init; } = _ => false;
 
     /// <summary>The replica was last open in another boot, so its machine may have been reverted to a snapshot.</summary>
     public bool HasRebooted { get; init; }

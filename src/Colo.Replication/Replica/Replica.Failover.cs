@@ -176,7 +176,7 @@ public sealed partial class Replica
 
     /// <summary>Returns a reason if this copy is older than the content that the record names, unless a user accepted it.</summary>
     private string? OlderCopyRefusal(VolumeRecord record) =>
-        lineage is { Record: var own } && !own.Knows(record.Content) && metadata.Known is not { IsAcceptedByUser: true }
+        lineage is { Record: var own } && !own.Knows(record.Content) && metadata.Known?.IsAcceptedFor(record) != true
             ? PrimaryReplica.OlderCopy
             : null;
 

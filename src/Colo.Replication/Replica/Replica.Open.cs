@@ -121,14 +121,20 @@ public sealed partial class Replica
                 log.MapDamaged(uid, store.DamagedSectors);
             }
 
+            bool isJustAccepted = known is { IsAcceptedByUser: true, LineageWrites: null };
             if (oldCopy is not null || (opened.Record.Writes > 0 && (known.HasLostMap || known.LineageWrites is null)))
             {
                 // A disk that a resync left inconsistent must not pass for a complete one of unknown age.
-                await (opened.Record.Target.IsNone || known.IsAcceptedByUser ? opened.ForgetAsync() : opened.ResetAsync());
+                await (opened.Record.Target.IsNone || isJustAccepted ? opened.ForgetAsync() : opened.ResetAsync());
                 await store.FlushRollbackGuardAsync();
             }
 
-            await metadata.UpdateAsync(s => s with { LineageWrites = opened.Record.Writes, HasLostMap = false });
+            // An older agent kept the consent when a primary overwrote the accepted disk.
+            bool isOverwritten = known.Spec.Role == Role.Secondary && !opened.Record.Current.IsNone;
+            await metadata.UpdateAsync(s => s with
+            {
+                LineageWrites = opened.Record.Writes, HasLostMap = false, IsAcceptedByUser = s.IsAcceptedByUser && !isOverwritten,
+            });
             (lineageFiles, lineage) = (store, opened);
             return opened;
         }

@@ -80,6 +80,10 @@ public sealed class ReplicaMetadata(IReplicaStateFile file, TimeProvider time) :
         }
     }
 
+    /// <summary>Ends <see cref="StoredReplica.IsAcceptedByUser"/>. Waits for the disk only if it is set.</summary>
+    internal Task EndConsentAsync() =>
+        Known is { IsAcceptedByUser: true } ? UpdateAsync(known => known with { IsAcceptedByUser = false }) : Task.CompletedTask;
+
     /// <summary>Call this after the files were deleted or moved away.</summary>
     public void Forget() => current = null;
 

@@ -101,10 +101,26 @@ public sealed record StoredReplica
     /// <summary>The disk's <see cref="Linux.FileIdentity"/>. Empty in the state of an older agent.</summary>
     public string DiskIdentity { get; init; } = "";
 
-    /// <summary>A user accepted this disk, so it may serve although the record names newer data. Cleared once it has served.</summary>
+    /// <summary>
+    /// A user accepted this disk, so it may serve although the record names newer data. Cleared once it has served, and before a primary
+    /// overwrites it.
+    /// </summary>
     [JsonPropertyName("isVouchedFor")]
     public bool IsAcceptedByUser { get; init; }
 
+    /// <summary>The record's content at the first read after the user accepted this disk. Null before that read.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? AcceptedContent { get; init; }
+
     /// <summary>The disk's modification time at the clean close, in microseconds. 0 if unknown.</summary>
     public long DiskChanged { get; init; }
+
+    /// <summary>Returns the state after a user has accepted the disk. The next open resets its lineage.</summary>
+    public StoredReplica Accepted(string life) => this with
+    {
+        Clean = false, Generation = life, PeerGeneration = "", IsAcceptedByUser = true, AcceptedContent = null, LineageWrites = null,
+    };
+
+    /// <summary>The user's consent does not cover content that was recorded later. A snapshot may bring an old consent back.</summary>
+    internal bool IsAcceptedFor(VolumeRecord record) => IsAcceptedByUser && (AcceptedContent ?? record.Content) == record.Content;
 }

@@ -8,6 +8,7 @@ namespace Colo.Replication;
 /// </summary>
 public sealed partial class SecondaryReplica
 {
+    private readonly Func<Task> beforeOverwrite;
     private bool isResyncTarget;
 
     private bool awaitsAnnouncement;
@@ -68,6 +69,7 @@ public sealed partial class SecondaryReplica
 
             follower?.End("a primary has connected again");
             bool mayKeepOlder = IsConsistent;
+            await beforeOverwrite();
             await lineage.AcceptAnnouncementAsync(announcement);
             awaitsAnnouncement = false;
             await ForgetOldCheckAsync();
@@ -113,6 +115,7 @@ public sealed partial class SecondaryReplica
     {
         try
         {
+            await beforeOverwrite();
             await (lineage?.ForgetAsync(IsResyncing) ?? ValueTask.CompletedTask);
             awaitsAnnouncement = false;
             return true;

@@ -46,7 +46,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         errors = new ErrorLatch(time, observer);
         (this.lineage, this.epochs) = (lineage, epochs);
         policy = options.Buffer;
-        storeCommitted = options.StoreCommittedAsync;
+        (storeCommitted, beforeOverwrite) = (options.StoreCommittedAsync, options.BeforeOverwriteAsync);
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, observer);
         view = new ActiveDisk(disk, errors);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors);

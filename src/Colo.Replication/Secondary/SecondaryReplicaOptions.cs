@@ -10,6 +10,9 @@ public sealed record SecondaryReplicaOptions
 
     /// <summary>Stores durably that the commit of a failover is complete. No flush is acknowledged before that.</summary>
     public Func<Task> StoreCommittedAsync { get; init; } = () => Task.CompletedTask;
+
+    /// <summary>Called before a primary first changes the disk or its lineage. If it throws, nothing is changed.</summary>
+    public Func<Task> BeforeOverwriteAsync { get; init; } = () => Task.CompletedTask;
 }
 
 public sealed record BufferPolicy

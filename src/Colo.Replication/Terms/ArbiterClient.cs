@@ -35,6 +35,9 @@ internal sealed class ArbiterClient(
     /// </summary>
     public bool HoldsOlderCopy => holdsOlderCopy;
 
+    /// <summary>A user had accepted this copy when the term was confirmed.</summary>
+    public bool IsAccepted { get; private set; }
+
     public VolumeRecord? Current => Volatile.Read(ref current);
 
     public string Primary => Current is { } record ? $"{record.Primary} as primary of term {record.Term}" : "no primary";
@@ -53,7 +56,8 @@ internal sealed class ArbiterClient(
                 if (await ReadAsync(token) is { } record && record.Term >= options.Term.Value)
                 {
                     bool isOlder = IsOurs(record) && lineage is { Record: var own } && !own.Knows(record.Content);
-                    holdsOlderCopy = isOlder && !options.AcceptsOlderCopy;
+                    IsAccepted |= IsOurs(record) && options.AcceptsOlderCopy(record);
+                    holdsOlderCopy = isOlder && !IsAccepted;
                     if (isOlder)
                     {
                         if (holdsOlderCopy

@@ -38,6 +38,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:the map rots in use", "case:an announcement is sent to a replaced copy",
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
         "case:the files of a detached pool are closed", "case:a detached pool returns while its files are open",
+        "case:a copy that was once accepted is reverted",
     ];
 
     private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "6", "--each"));

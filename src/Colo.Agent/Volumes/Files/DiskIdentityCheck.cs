@@ -53,19 +53,12 @@ internal static class DiskIdentityCheck
         }
 
         bool hasLostBuffers = known.NeedsBuffers && paths.Buffers(known.Spec).Read().Phase == EpochPhase.None;
-        await metadata.UpdateAsync(s => s with
+        await metadata.UpdateAsync(s => s.Accepted(life: Guid.NewGuid().ToString("N")) with
         {
             // A failover whose buffers are gone can only end with the disk as it is.
             Spec = hasLostBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
             DiskIdentity = FileIdentity.Of(paths.Disk).Name,
-            Clean = false,
             BootId = BootId.Current,
-            Generation = Guid.NewGuid().ToString("N"),
-            PeerGeneration = "",
-            IsAcceptedByUser = true,
-
-            // The lineage describes another disk. Null resets it at the next open.
-            LineageWrites = null,
         });
         File.Delete(accept);
         log.DiskAccepted(known.Spec.Uid, accept);

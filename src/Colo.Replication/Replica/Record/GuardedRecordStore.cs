@@ -37,9 +37,9 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
         }
 
         RecordChange change = await records.TryReplaceAsync(expected, next, token);
-        if (change.Done && metadata.Known is { IsAcceptedByUser: true })
+        if (change.Done)
         {
-            await metadata.UpdateAsync(known => known with { IsAcceptedByUser = false });
+            await metadata.EndConsentAsync();
         }
 
         return change.Current is { } current ? change with { Current = await CheckedAsync(current) } : change;
@@ -49,18 +49,22 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
 
     public async Task StoreRevisionAsync(VolumeRecord? record)
     {
-        if (record is null || metadata.Known is not { } known
-            || (known.RecordRevision >= record.Revision && known.RecordId == IdOf(known, record) && known.Fill == FillOf(known, record)))
+        if (record is null || metadata.Known is not { } known || AfterReading(known, record) == known)
         {
             return;
         }
 
         // A full or hung pool does not make the record invalid. The next read tries again.
-        _ = await metadata.TryUpdateAsync(k => k with
-        {
-            RecordId = IdOf(k, record), RecordRevision = Math.Max(k.RecordRevision, record.Revision), Fill = FillOf(k, record),
-        });
+        _ = await metadata.TryUpdateAsync(k => AfterReading(k, record));
     }
+
+    private StoredReplica AfterReading(StoredReplica known, VolumeRecord record) => known with
+    {
+        RecordId = IdOf(known, record),
+        RecordRevision = Math.Max(known.RecordRevision, record.Revision),
+        Fill = FillOf(known, record),
+        AcceptedContent = known.IsAcceptedByUser ? known.AcceptedContent ?? record.Content : known.AcceptedContent,
+    };
 
     private FillState FillOf(StoredReplica known, VolumeRecord record)
     {

@@ -92,7 +92,7 @@ public sealed class PrimaryRole
                 AttachTimeout = limits.PeerTimeout,
                 TakeoverTimeout = limits.TakeoverTimeout,
                 WaitForSecondary = start.WaitForSecondary,
-                AcceptsOlderCopy = metadata.Current.IsAcceptedByUser,
+                AcceptsOlderCopy = record => metadata.Current.IsAcceptedFor(record),
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),

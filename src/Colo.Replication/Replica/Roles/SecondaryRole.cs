@@ -309,6 +309,7 @@ public sealed class SecondaryRole
                     fullTimeout: environment.Limits.PeerTimeout * 0.6),
                 KeepsCheckpoint = !spec.WithoutCheckpoints,
                 StoreCommittedAsync = () => StorePromotedAsync(metadata),
+                BeforeOverwriteAsync = metadata.EndConsentAsync,
             },
             disk,
             files.Buffers(spec),

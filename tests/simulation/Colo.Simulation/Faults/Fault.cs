@@ -128,6 +128,12 @@ internal enum FaultKind
     /// <summary>The same, but the paths lead to an older copy of the replica.</summary>
     PoolDetachedOverOlderCopy,
 
+    /// <summary>
+    /// The user accepts the disk of an outdated secondary, which is then resynced. Later the primary fails, and the secondary returns from
+    /// a snapshot of an older generation.
+    /// </summary>
+    AcceptedCopyReverted,
+
     StateRots,
     LineageRots,
     ActivityRots,

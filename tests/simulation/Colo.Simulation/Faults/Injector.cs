@@ -384,6 +384,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return Nothing;
             case FaultKind.PoolDetachedOverOlderCopy when world.Profile.KeepsLineage && CanDetach(machine):
                 return DetachOverOlderCopy(fault, machine, other);
+            case FaultKind.AcceptedCopyReverted
+                when world.Profile.KeepsLineage && world.Arbiter.Record is { Secondary.Length: > 0 } accepted
+                && CanDetach(world.Machine(accepted.Secondary)):
+                return AcceptAndRevert(fault, world.Machine(accepted.Secondary));
             case FaultKind.SwitchoverAsked:
                 return Ask(i => i with { SwitchOverTo = machine.Node });
             case FaultKind.FailoverAsked when world.Arbiter.Record is { } record:

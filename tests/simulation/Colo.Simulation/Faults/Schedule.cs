@@ -25,7 +25,7 @@ internal static class Schedule
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
-        FaultKind.PoolDetachedOverOlderCopy,
+        FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -124,6 +124,8 @@ internal static class Schedule
         double detaches = seed % 1000 is (>= 130 and < 200) or (>= 300 and < 400) ? 0.7 : 0;
         Add("detached pools", detaches, FaultKind.PoolDetached, length * 0.8, (1, 25), onAnyNode: true);
         Add("pools detached over copies", detaches, FaultKind.PoolDetachedOverOlderCopy, length * 0.6, (1, 25), onAnyNode: true);
+        double consents = seed % 1000 is (>= 110 and < 120) or (>= 400 and < 450) ? 1 : 0;
+        Add("accepted disks", consents, FaultKind.AcceptedCopyReverted, length * 0.2, (10, 25));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
