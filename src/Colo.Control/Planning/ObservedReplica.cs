@@ -74,7 +74,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: the rate limit of the current or last verify. 0: unlimited. Null: the agent cannot verify.</summary>
     public long? VerifyBytesPerSecond { get; init; }
 
-    /// <summary>Primary: its secondary came back from a power loss, and no verify has completed since.</summary>
+    /// <summary>Primary: either copy came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
 
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>

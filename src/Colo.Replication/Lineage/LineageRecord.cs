@@ -60,6 +60,9 @@ public sealed record LineageRecord
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
+    /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>
+    public bool NeedsVerify { get; init; }
+
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
     public IReadOnlyList<int> Suspects { get; init; } = [];
 

@@ -99,16 +99,14 @@ public sealed class ReplicaLineage
         await store.SyncMapAsync();
     }
 
-    /// <summary>
-    /// Adds to <see cref="LineageRecord.Guests"/>. It does not count as a write, so that guests cannot hide a restored record.
-    /// </summary>
     internal ValueTask AddGuestsAsync(GuestHistory guests) =>
-        Record.Guests is var known && known.With(guests) == known ? ValueTask.CompletedTask : ChangeAsync(async () =>
-        {
-            LineageRecord next = record with { Guests = record.Guests.With(guests) };
-            await store.WriteAsync(next);
-            Volatile.Write(ref record, next);
-        });
+        Record.Guests is var known && known.With(guests) == known
+            ? ValueTask.CompletedTask
+            : ChangeAsync(() => WriteUncountedAsync(record with { Guests = record.Guests.With(guests) }));
+
+    /// <summary>Ends <see cref="LineageRecord.NeedsVerify"/>, unless the attachment that was verified has ended.</summary>
+    internal ValueTask VerifiedAsync(long attachment) => ChangeAsync(() =>
+        record.NeedsVerify && attachment == map.Attachment ? WriteUncountedAsync(record with { NeedsVerify = false }) : default);
 
     /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
@@ -249,6 +247,8 @@ public sealed class ReplicaLineage
         {
             Attached = true,
             HasNewLife = false,
+            NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true }
+                || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
             PeerLife = peer?.Record.Life ?? "",
             PeerWrites = peer?.Record.Writes ?? 0,
@@ -368,6 +368,7 @@ public sealed class ReplicaLineage
             PeerCopy = announcement.PrimaryCopy,
             Life = life,
             HasNewLife = false,
+            NeedsVerify = false,
         });
         await EndMapAsync();
         await Activity.ClearAsync();
@@ -444,6 +445,13 @@ public sealed class ReplicaLineage
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
         Volatile.Write(ref isTracking, !next.Base.IsNone);
+    }
+
+    /// <summary>Keeps <see cref="LineageRecord.Writes"/>, so that this change cannot hide a restored record.</summary>
+    private async ValueTask WriteUncountedAsync(LineageRecord next)
+    {
+        await store.WriteAsync(next);
+        Volatile.Write(ref record, next);
     }
 
     private async ValueTask EndMapAsync()

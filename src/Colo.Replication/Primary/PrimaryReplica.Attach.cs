@@ -77,8 +77,8 @@ public sealed partial class PrimaryReplica
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);
         ResyncDecision decision = await DecideAsync(link, mode, token);
-        WantsVerify |= decision is { Mode: not AttachMode.Full, Peer.Record: { MayMissWrites: true } or { HasNewLife: true } };
         LineageAnnouncement? announcement = await BeginAttachAsync(link, decision);
+        WantsVerify = lineage is { Record.NeedsVerify: true };
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
             // Record Syncing before the first byte, so that a partly copied secondary is never promoted.

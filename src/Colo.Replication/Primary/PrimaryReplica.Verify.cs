@@ -28,8 +28,8 @@ public sealed partial class PrimaryReplica
     public long VerifyBytesPerSecond => Volatile.Read(ref verify)?.Limit.BytesPerSecond ?? 0;
 
     /// <summary>
-    /// The secondary came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
-    /// flushed writes, which no map names.
+    /// Either copy came back from a power loss. It looks the same if its machine was reverted to a snapshot, but then it also lacks
+    /// flushed writes, which no map names. False while a verify runs.
     /// </summary>
     public bool WantsVerify { get; private set; }
 
@@ -75,6 +75,7 @@ public sealed partial class PrimaryReplica
 
     private async Task VerifyAsync(VerifyRun run, bool wasWanted)
     {
+        bool hasEnded = false;
         try
         {
             if (!await CompareAllAsync(run))
@@ -94,6 +95,8 @@ public sealed partial class PrimaryReplica
             {
                 run.End(VerifyState.Completed);
             }
+
+            hasEnded = true;
         }
         catch (OperationCanceledException)
         {
@@ -109,6 +112,14 @@ public sealed partial class PrimaryReplica
         }
 
         observer.VerifyEnded(run.Progress);
+        try
+        {
+            await (wasWanted && hasEnded ? lineage!.VerifiedAsync(run.Secondary.Number) : ValueTask.CompletedTask);
+        }
+        catch (IOException)
+        {
+            // The verify is repeated after the next attach.
+        }
     }
 
     private async Task<bool> CompareAllAsync(VerifyRun run)

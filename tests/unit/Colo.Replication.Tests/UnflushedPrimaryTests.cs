@@ -83,7 +83,7 @@ public sealed class UnflushedPrimaryTests
     }
 
     [Fact]
-    public async Task Only_a_secondary_that_lost_power_needs_a_verify()
+    public async Task A_secondary_needs_a_verify_only_if_it_lost_power()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         await LoseSecondaryAsync(pair);

@@ -176,6 +176,29 @@ public sealed class VerifyTests
     }
 
     [Fact]
+    public async Task A_failover_to_a_copy_that_lost_power_wants_a_verify_until_one_completes_despite_restarts()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.KillAsync(pair.A);
+        await pair.KillAsync(pair.B, withMachine: true);
+        pair.B.Epochs = new(LineagePair.LengthBytes);
+        await pair.OpenSecondaryAsync(pair.B, filling: false);
+        await pair.PromoteAsync(pair.B);
+        await pair.B.Primary.DetachSecondaryAsync(pair.B.Primary.Term);
+        await pair.OpenSecondaryAsync(pair.A);
+        await pair.SyncAsync(pair.B, pair.A);
+        pair.B.Primary.WantsVerify.ShouldBeTrue();
+
+        await pair.KillAsync(pair.B);
+        await pair.OpenPrimaryAsync(pair.B);
+        await pair.SyncAsync(pair.B, pair.A, AttachMode.Rejoin);
+        pair.B.Primary.WantsVerify.ShouldBeTrue();
+
+        await pair.B.Primary.StartVerifyAsync(pair.B.Primary.Term, "wanted", 0);
+        await Eventually.TrueAsync(() => !pair.B.Store.Record.NeedsVerify, "the verify has completed");
+    }
+
+    [Fact]
     public async Task A_repair_is_refused_by_a_secondary_that_was_restarted_since_the_attach()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

@@ -90,6 +90,7 @@ internal static class LineageJson
         LastUnrecoveredLoss = lineage.Losses.LastUnrecovered,
         Guests = ToStored(lineage.Guests),
         HadContent = lineage.HadContent,
+        NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
@@ -121,6 +122,7 @@ internal static class LineageJson
             Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss),
             Guests = FromStored(lineage.Guests),
             HadContent = lineage.HadContent,
+            NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
@@ -177,6 +179,9 @@ internal sealed record StoredLineage
     public StoredGuests? Guests { get; init; }
 
     public bool HadContent { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool NeedsVerify { get; init; }
 
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
