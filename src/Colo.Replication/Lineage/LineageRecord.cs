@@ -87,10 +87,17 @@ public sealed record LineageRecord
     /// <summary>Counts the writes of this record. A record restored from a backup has a lower count than its peer remembers.</summary>
     public long Writes { get; init; }
 
+    /// <summary><see cref="Writes"/> at the last attach as primary, or 0 if unknown. Restarts do not raise it.</summary>
+    public long AnnouncedWrites { get; init; }
+
+    /// <summary>The secondary in sync has seen a newer state of this primary. So this copy is outdated, whatever its generation.</summary>
+    public bool IsRolledBack { get; init; }
+
     /// <summary>True if this copy has or had the generation that the volume record names. Otherwise it is outdated.</summary>
     public bool Knows(string recordedContent) =>
         recordedContent.Length == 0
-        || History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent);
+        || (!IsRolledBack
+            && History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent));
 
     /// <summary>True if the peer's state was restored from a backup. A new copy on that node starts its count at 0.</summary>
     internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>

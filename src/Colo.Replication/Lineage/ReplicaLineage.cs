@@ -67,6 +67,7 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(default).GiveUpMissingWrites() with
         {
             Base = default, Target = isResyncing ? newGeneration() : default, Attached = false, Suspects = [], AtRisk = [],
+            AnnouncedWrites = 0, IsRolledBack = false,
         });
         await EndMapAsync();
         await Activity.ClearAsync();
@@ -107,6 +108,9 @@ public sealed class ReplicaLineage
     /// <summary>Ends <see cref="LineageRecord.NeedsVerify"/>, unless the attachment that was verified has ended.</summary>
     internal ValueTask VerifiedAsync(long attachment) => ChangeAsync(() =>
         record.NeedsVerify && attachment == map.Attachment ? WriteUncountedAsync(record with { NeedsVerify = false }) : default);
+
+    internal ValueTask NoteRolledBackAsync() => ChangeAsync(() =>
+        record.IsRolledBack ? default : WriteUncountedAsync(record with { IsRolledBack = true }));
 
     /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
@@ -197,7 +201,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(isForced ? next with { ForcedTerm = term.Value } : next);
+        await WriteAsync(isForced ? next with { ForcedTerm = term.Value, IsRolledBack = false } : next);
         await Activity.ClearAsync();
     });
 
@@ -253,6 +257,8 @@ public sealed class ReplicaLineage
             PeerLife = peer?.Record.Life ?? "",
             PeerWrites = peer?.Record.Writes ?? 0,
             PeerCopy = peer?.Record.Copy ?? default,
+            AnnouncedWrites = record.Writes + 1,
+            IsRolledBack = false,
         };
         if (plan == AttachPlan.Rejoin)
         {
@@ -369,6 +375,8 @@ public sealed class ReplicaLineage
             Life = life,
             HasNewLife = false,
             NeedsVerify = false,
+            AnnouncedWrites = 0,
+            IsRolledBack = false,
         });
         await EndMapAsync();
         await Activity.ClearAsync();

@@ -34,7 +34,7 @@ public sealed partial class PrimaryReplica
             case AttachMode.Full:
                 return new(requested, AttachPlan.Full, peer);
             default:
-                ResyncDecision decision = ByLineage(link, peer, waits && isItsSecondary);
+                ResyncDecision decision = await ByLineageAsync(link, peer, waits && isItsSecondary);
                 return requested == AttachMode.Auto || decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
                     ? decision
                     : throw new ReplicationException(
@@ -52,7 +52,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private ResyncDecision ByLineage(IReplicationLink link, LineageReport? peer, bool isRecordedInSync)
+    private async ValueTask<ResyncDecision> ByLineageAsync(IReplicationLink link, LineageReport? peer, bool isRecordedInSync)
     {
         if (lineage is null || peer is null)
         {
@@ -69,13 +69,20 @@ public sealed partial class PrimaryReplica
         }
 
         // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
-        if (!records.IsAccepted && peer.Record.HasSeenNewer(options.Node, own.Copy, own.Writes))
+        // So does each restart. The secondary of this term can only know a count that this primary has announced.
+        long writes = own.AnnouncedWrites > 0 && peer.Record.Term == own.Term ? own.AnnouncedWrites : own.Writes;
+        if (!records.IsAccepted && peer.Record.HasSeenNewer(options.Node, own.Copy, writes))
         {
             // The secondary may lie, so this node must also have rebooted or lost its cache.
-            isRolledBack |= isRecordedInSync && (own.HasNewLife || options.HasRebooted);
+            if (isRecordedInSync && (own.HasNewLife || options.HasRebooted))
+            {
+                isRolledBack = true;
+                await StoreLineageAsync(lineage.NoteRolledBackAsync());
+            }
+
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of the primary on {options.Node} is at write {own.Writes}, but was already at {peer.Record.PeerWrites}: "
+                $"the state of the primary on {options.Node} is at write {writes}, but was already at {peer.Record.PeerWrites}: "
                 + "it was restored from an old copy");
         }
 

@@ -432,6 +432,31 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public async Task A_primary_restored_to_before_its_last_rejoin_stays_out_however_often_it_restarts()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
+        await pair.KillAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+        await pair.KillAsync(pair.A, withMachine: true);
+        pair.A.Store = old;
+        for (int restart = 0; restart < 5; restart++)
+        {
+            await pair.KillAsync(pair.A);
+            await pair.OpenPrimaryAsync(pair.A);
+        }
+
+        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
+
+        // The secondary is no longer needed as a witness.
+        await pair.KillAsync(pair.A);
+        PrimaryReplica restarted = await pair.OpenPrimaryAsync(pair.A, serves: false);
+        await Eventually.TrueAsync(() => restarted.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
+        restarted.ServeState.ShouldBe(ServeState.Confirming);
+    }
+
+    [Fact]
     public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

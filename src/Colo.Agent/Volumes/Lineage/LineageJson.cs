@@ -90,6 +90,8 @@ internal static class LineageJson
         LastUnrecoveredLoss = lineage.Losses.LastUnrecovered,
         Guests = ToStored(lineage.Guests),
         HadContent = lineage.HadContent,
+        AnnouncedWrites = lineage.AnnouncedWrites,
+        IsRolledBack = lineage.IsRolledBack,
         NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
         Suspects = lineage.Suspects,
@@ -122,6 +124,8 @@ internal static class LineageJson
             Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss),
             Guests = FromStored(lineage.Guests),
             HadContent = lineage.HadContent,
+            AnnouncedWrites = lineage.AnnouncedWrites,
+            IsRolledBack = lineage.IsRolledBack,
             NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
             Suspects = lineage.Suspects,
@@ -179,6 +183,12 @@ internal sealed record StoredLineage
     public StoredGuests? Guests { get; init; }
 
     public bool HadContent { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long AnnouncedWrites { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsRolledBack { get; init; }
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool NeedsVerify { get; init; }
