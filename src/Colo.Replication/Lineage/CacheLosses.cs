@@ -8,6 +8,12 @@ namespace Colo.Replication;
 /// <param name="LastUnrecovered">The number of the latest loss whose writes were given up instead of copied back, or 0.</param>
 public readonly record struct CacheLosses(long Count, long LastUnrecovered)
 {
+    /// <summary>
+    /// A random ID for the last time that a user accepted a disk, or none. That disk may lack flushed writes. A number would not do,
+    /// because it may have been restored together with the disk.
+    /// </summary>
+    public GenerationId AcceptedDisk { get; init; }
+
     /// <summary>False if writes may be lost that a primary with the former numbers acknowledged and did not flush.</summary>
     public bool HasWritesOf(CacheLosses former) => LastUnrecovered <= former.Count;
 

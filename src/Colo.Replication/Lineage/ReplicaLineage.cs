@@ -73,6 +73,10 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
+    /// <summary>Notes that a user has accepted this disk. The guests that stayed connected fail if it serves them.</summary>
+    internal ValueTask NoteAcceptedAsync() =>
+        ChangeAsync(() => WriteAsync(record with { Losses = record.Losses with { AcceptedDisk = newGeneration() } }));
+
     /// <summary>Makes an inconsistent disk count as new, so that any primary may overwrite it.</summary>
     public ValueTask ResetAsync() => ChangeAsync(async () =>
     {

@@ -129,6 +129,8 @@ public sealed partial class Replica
                 await store.FlushRollbackGuardAsync();
             }
 
+            await (isJustAccepted ? opened.NoteAcceptedAsync() : ValueTask.CompletedTask);
+
             // An older agent kept the consent when a primary overwrote the accepted disk.
             bool isOverwritten = known.Spec.Role == Role.Secondary && !opened.Record.Current.IsNone;
             await metadata.UpdateAsync(s => s with

@@ -28,6 +28,7 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
     /// <summary>The description of the NBD export.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
         + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
+        + (Losses is { AcceptedDisk: { IsNone: false } accepted } ? $"/{accepted}" : "")
         + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : "current")}" : "");
 
     public static PrimaryCache Parse(string node, string? description) =>
@@ -39,7 +40,9 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
         description?.Split('/') is [var life, var recovered, var state, .. var rest]
             ? new(node, life, recovered, state != Complete)
             {
-                Losses = rest is [var count, var unrecovered, ..] ? new(Number(count), Number(unrecovered)) : null,
+                Losses = rest is [var count, var unrecovered, .. var more]
+                    ? new(Number(count), Number(unrecovered)) { AcceptedDisk = more is [var id, ..] ? Id(id) : default }
+                    : null,
             }
             : throw Invalid();
 
@@ -47,6 +50,12 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
     public bool HasWritesOf(PrimaryCache former) =>
         (Losses is not { } now || former.Losses is not { } before || now.HasWritesOf(before))
         && (Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites);
+
+    /// <summary>True if a user has accepted a disk since the former link, so that even flushed writes may be lost.</summary>
+    public bool WasAcceptedSince(PrimaryCache former) =>
+        Losses is { AcceptedDisk: { IsNone: false } id } && id != former.Losses?.AcceptedDisk;
+
+    private static GenerationId Id(string text) => Guid.TryParseExact(text, "N", out Guid id) ? new(id) : throw Invalid();
 
     private static long Number(string text) =>
         long.TryParse(text, CultureInfo.InvariantCulture, out long number) ? number : throw Invalid();

@@ -270,7 +270,11 @@ internal sealed partial class VolumeFront
             Interlocked.Increment(ref changes);
         }
 
-        if (HasLostWrites(opened))
+        if (lastCache is { } former && opened.Cache.WasAcceptedSince(former))
+        {
+            Fail("Acknowledged writes may be lost, because a user has accepted a disk with accept-disk. Recreate the pod.");
+        }
+        else if (HasLostWrites(opened))
         {
             // A filesystem would flush successfully, and then refer to blocks that were never stored.
             Fail(

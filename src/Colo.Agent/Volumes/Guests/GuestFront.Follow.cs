@@ -153,6 +153,10 @@ internal sealed partial class GuestFront
         {
             Fail("another guest has replaced it: one with a higher fencing token, or one that connected later on another node and wrote");
         }
+        else if (next.Link.Cache.WasAcceptedSince(former.Link.Cache))
+        {
+            Fail("acknowledged writes may be lost, because a user has accepted a disk with accept-disk");
+        }
         else if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
         {
             Fail($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");

@@ -23,7 +23,7 @@ internal static class LineageJson
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
             [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
             message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm,
-            message.Reported?.Life, message.Reported?.Writes ?? 0),
+            message.Reported?.Life, message.Reported?.Writes ?? 0, message.Losses.AcceptedDisk.Value),
         LineageJsonContext.Default.StoredAnnouncement);
 
     public static LineageAnnouncement ReadAnnouncement(ReadOnlySpan<byte> json)
@@ -39,7 +39,7 @@ internal static class LineageJson
                 History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
                 Copies = FromStored(message.Copies ?? []),
                 PrimaryCopy = new(message.PrimaryCopy),
-                Losses = new(message.CacheLosses, message.LastUnrecoveredLoss),
+                Losses = new(message.CacheLosses, message.LastUnrecoveredLoss) { AcceptedDisk = new(message.AcceptedDisk) },
                 Guests = FromStored(message.Guests),
                 Reported = message.ReportedLife is { } life ? new(life, message.ReportedWrites) : null,
             }
@@ -88,6 +88,7 @@ internal static class LineageJson
         MayMissWrites = lineage.MayMissWrites,
         CacheLosses = lineage.Losses.Count,
         LastUnrecoveredLoss = lineage.Losses.LastUnrecovered,
+        AcceptedDisk = lineage.Losses.AcceptedDisk.Value,
         Guests = ToStored(lineage.Guests),
         HadContent = lineage.HadContent,
         AnnouncedWrites = lineage.AnnouncedWrites,
@@ -121,7 +122,7 @@ internal static class LineageJson
             // An older agent did not write this. The closest equivalent is a bitmap without an attached secondary.
             ServedAlone = lineage.ServedAlone ?? (!lineage.Attached && lineage.Base != Guid.Empty),
             MayMissWrites = lineage.MayMissWrites,
-            Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss),
+            Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss) { AcceptedDisk = new(lineage.AcceptedDisk) },
             Guests = FromStored(lineage.Guests),
             HadContent = lineage.HadContent,
             AnnouncedWrites = lineage.AnnouncedWrites,
@@ -180,6 +181,9 @@ internal sealed record StoredLineage
 
     public long LastUnrecoveredLoss { get; init; }
 
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public Guid AcceptedDisk { get; init; }
+
     public StoredGuests? Guests { get; init; }
 
     public bool HadContent { get; init; }
@@ -218,7 +222,7 @@ internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
     IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
     long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
-    string? ReportedLife = null, long ReportedWrites = 0);
+    string? ReportedLife = null, long ReportedWrites = 0, Guid AcceptedDisk = default);
 
 internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token);
 

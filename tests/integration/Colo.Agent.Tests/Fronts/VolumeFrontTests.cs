@@ -29,6 +29,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     /// <summary>Only the primary of this term accepts links. Negative: every primary does.</summary>
     private volatile int servedTerm = -1;
     private volatile string life = "life";
+    private volatile string losses = "0/0";
 
     string IVolumeRecordStore.Location => "memory";
 
@@ -125,6 +126,24 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (await CompletedAsync(other.Disk.FlushAsync().AsTask())).ShouldBe(expected);
         (await CompletedAsync(writer.Disk.FlushAsync().AsTask())).ShouldBe(expected);
         (writer.IsAborted || other.IsAborted).ShouldBeFalse();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_disk_that_a_user_accepted_fails_a_guest_or_front_that_had_flushed(bool isGuest)
+    {
+        using GuestClient? guest = isGuest ? await GuestClient.ConnectAsync(NewEndpoint()) : null;
+        await using VolumeFront? front = isGuest ? null : await ConnectedAsync();
+        IBlockDevice disk = guest?.Disk ?? (IBlockDevice)front!;
+        (await disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        (await disk.FlushAsync()).ShouldBe(BlockStatus.Ok);
+
+        losses = $"0/0/{Guid.NewGuid():N}";
+        CutGuestLinks();
+        frontLink?.End("cut");
+
+        (await CompletedAsync(disk.ReadAsync(0, new byte[4096]).AsTask())).ShouldBe(BlockStatus.IoError);
     }
 
     [Fact]
@@ -298,7 +317,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private Task<PrimaryLink> ConnectAsync(FrontTarget target, CancellationToken token) =>
         Serves(target.Term) && record?.ConsumerOn("x")?.Token == target.Token
             ? Task.FromResult<PrimaryLink>(
-                frontLink = new LocalLink(disks[target.Primary], new(target.Primary, life, "", MayMissWrites: false), new()))
+                frontLink = new LocalLink(disks[target.Primary], CacheOf(target.Primary), new()))
             : throw new IOException("refused");
 
     private bool Serves(long term)
@@ -324,10 +343,13 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     private Task<PrimaryLink> ConnectGuestAsync(GuestTarget target, CancellationToken token)
     {
         string primary = refusesGuests || !Serves(target.Primary.Term) ? throw new IOException("refused") : target.Primary.Node;
-        PrimaryLink link = new DirectLink(disks[primary], new(primary, life, "", MayMissWrites: false), new(), _ => Task.FromResult(true));
+        PrimaryLink link = new DirectLink(disks[primary], CacheOf(primary), new(), _ => Task.FromResult(true));
         guestLinks.Enqueue(link);
         return Task.FromResult(link);
     }
+
+    private PrimaryCache CacheOf(string node) =>
+        PrimaryCache.Parse(node, PrimaryCache.Parse(node, $"{life}//complete/{losses}").Description);
 
     private void CutGuestLinks() => Array.ForEach(guestLinks.ToArray(), link => link.End("cut"));
 
