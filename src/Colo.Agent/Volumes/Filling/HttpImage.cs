@@ -19,9 +19,12 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
     /// <summary>A file that starts like this is not a raw disk. Copying it as one would yield a volume that does not boot.</summary>
     private static readonly (string Name, byte[] Start)[] OtherFormats =
     [
-        ("gzip", [0x1f, 0x8b, 0x08]), ("xz", [0xfd, .. "7zXZ\0"u8]), ("zstd", [0x28, 0xb5, 0x2f, 0xfd]), ("bzip2", [.. "BZh9"u8]),
+        ("gzip", [0x1f, 0x8b, 0x08]), ("xz", [0xfd, .. "7zXZ\0"u8]), ("zstd", [0x28, 0xb5, 0x2f, 0xfd]), ("bzip2", [.. "BZh"u8]),
         ("zip", [.. "PK\x03\x04"u8]), ("VMDK", [.. "KDMV"u8]), ("VHDX", [.. "vhdxfile"u8]), ("VHD", [.. "conectix"u8]),
         ("VDI", [.. "<<< "u8]), ("HTML", [.. "<!DOCTYPE "u8]), ("HTML", [.. "<!doctype "u8]), ("HTML", [.. "<html"u8]),
+        ("HTML", [.. "<HTML"u8]), ("XML", [.. "<?xml"u8]), ("XML", [.. "<Error>"u8]), ("QED", [.. "QED\0"u8]),
+        ("lz4", [0x04, 0x22, 0x4d, 0x18]), ("7z", [.. "7z"u8, 0xbc, 0xaf]), ("VMDK", [.. "# Disk DescriptorFile"u8]),
+        ("Parallels", [.. "WithoutFreeSpace"u8]), ("Parallels", [.. "WithouFreSpacExt"u8]),
     ];
 
     private readonly byte[] buffer = new byte[FillTarget.ChunkBytes];

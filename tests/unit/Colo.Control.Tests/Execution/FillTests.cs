@@ -120,6 +120,8 @@ public sealed class FillTests : IAsyncLifetime
             (server.Add("large", new byte[17 * MiB]), "needs at least 17Mi, but the volume has 16Mi"),
             (server.Add("empty", []), "empty file"),
             (server.Add("xz", [0xfd, .. "7zXZ\0"u8]), "has the format xz"),
+            (server.Add("bz2", [.. "BZh1"u8]), "has the format bzip2"),
+            (server.Add("xml", [.. "<?xml version"u8]), "has the format XML"),
             (server.AddResponse("endless", "HTTP/1.0 200 OK\r\n\r\ndata"), "does not say where the image ends"),
             (server.Add("wide", await CreateAsync("size=1G")), "needs at least 1024Mi"),
             (server.Add("backed", await CreateAsync($"backing_file={directory.File("base")},backing_fmt=raw")), "has a backing file"),
