@@ -60,13 +60,6 @@ public sealed partial class PrimaryReplica
         }
 
         LineageRecord own = lineage.Record;
-        if (own.HasSeenNewer(link.PeerNode, peer.Record.Copy, peer.Record.Writes) && !peer.Record.Current.IsNone)
-        {
-            throw new ReplicationException(
-                ReplicationFault.Unrelated,
-                $"the state of {link.PeerNode} is at write {peer.Record.Writes}, but was already at {own.PeerWrites}: "
-                + "it was restored from an old copy");
-        }
 
         // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
         // So does each restart. The secondary of this term can only know a count that this primary has announced.
@@ -93,6 +86,9 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Unrelated =>
                 throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {found.Reason}"),
             LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
+
+            // The secondary was restored from an old copy. No map names the writes that it has lost.
+            _ when own.HasSeenNewer(link.PeerNode, peer.Record.Copy, peer.Record.Writes) => new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
 

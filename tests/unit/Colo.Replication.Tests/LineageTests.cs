@@ -338,7 +338,7 @@ public sealed class LineageTests
     }
 
     [Fact]
-    public async Task A_state_that_was_restored_from_an_old_copy_is_refused()
+    public async Task A_secondary_that_was_restored_from_an_old_copy_gets_a_full_copy()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         LineageRecord old = pair.B.Store.Record;
@@ -354,14 +354,12 @@ public sealed class LineageTests
         await pair.KillAsync(pair.B);
         pair.B.Store.Record = old;
         await pair.OpenSecondaryAsync(pair.B);
-        ReplicationException refused =
-            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
-        refused.Fault.ShouldBe(ReplicationFault.Unrelated);
-        refused.Message.ShouldContain("restored from an old copy");
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
+        pair.A.Primary.AttachedMode.ShouldBe(AttachMode.Full);
     }
 
     [Fact]
-    public async Task A_secondary_restored_to_before_its_last_attach_is_refused_despite_an_equal_generation()
+    public async Task A_secondary_restored_to_before_its_last_attach_is_repaired_despite_an_equal_generation()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
         MemoryLineageStore old = pair.B.Store.AfterPowerLoss();
@@ -376,11 +374,7 @@ public sealed class LineageTests
         pair.B.Store = old;
         disk.CopyTo(pair.B.Disk.Content);
         await pair.OpenSecondaryAsync(pair.B);
-        ReplicationException refused =
-            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Auto));
-        refused.Fault.ShouldBe(ReplicationFault.Unrelated);
-        refused.Message.ShouldContain("restored from an old copy");
-        await pair.SyncAsync(pair.A, pair.B, AttachMode.Full);
+        await pair.SyncAsync(pair.A, pair.B);
         pair.ShouldBeEqual();
     }
 
