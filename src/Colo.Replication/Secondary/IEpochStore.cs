@@ -40,7 +40,8 @@ public sealed record EpochOverlays(long Epoch, IOverlayDevice Hidden, IOverlayDe
 
 /// <summary>
 /// Creates, opens and deletes overlay pairs, and stores the <see cref="EpochRecord"/>. Only <see cref="PrepareAsync"/>,
-/// <see cref="DiscardAsync"/> and <see cref="DiskFitsWithoutBuffersAsync"/> may overlap other calls. Failures throw IOException.
+/// <see cref="DiscardAsync"/>, <see cref="IsInPlaceAsync"/> and <see cref="DiskFitsWithoutBuffersAsync"/> may overlap other calls.
+/// Failures throw IOException.
 /// </summary>
 public interface IEpochStore
 {
@@ -49,6 +50,9 @@ public interface IEpochStore
 
     /// <summary>For buffers in the pool: their space and the free space could fill every hole of the disk. False if unknown.</summary>
     ValueTask<bool> DiskFitsWithoutBuffersAsync() => new(false);
+
+    /// <summary>False if a restart would not find this open pair, because its files were deleted or replaced.</summary>
+    ValueTask<bool> IsInPlaceAsync(long epoch) => new(true);
 
     ValueTask<EpochRecord> ReadAsync();
 

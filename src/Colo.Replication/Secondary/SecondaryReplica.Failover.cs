@@ -74,10 +74,11 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    /// <summary>Drops the checkpoint if its buffers fail a flush. No request or call waits for the flush, which can take long.</summary>
+    /// <summary>Drops the checkpoint if its buffers are gone or fail a flush. No request or call waits for the flush.</summary>
     public async Task FlushBuffersAsync()
     {
-        if (!HoldsCheckpoint || buffers is not { } flushed || await TryFlushAsync(flushed))
+        if (!HoldsCheckpoint || buffers is not { } flushed
+            || (await epochs.IsInPlaceAsync(flushed.Pair.Epoch) && await TryFlushAsync(flushed)))
         {
             return;
         }
@@ -129,7 +130,7 @@ public sealed partial class SecondaryReplica
 
     private async Task DropLostCheckpointAsync()
     {
-        errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush, so the last checkpoint is lost");
+        errors.Report(ReplicationError.Backup, BlockStatus.IoError, "the buffer failed a flush or is gone, so the last checkpoint is lost");
         await TryDropCheckpointAsync(isLost: true);
     }
 

@@ -36,6 +36,24 @@ public sealed class EpochStoreTests : IDisposable
     }
 
     [Fact]
+    public async Task Open_buffers_are_not_in_place_after_their_directory_is_deleted()
+    {
+        EpochStore first = Store("one");
+        EpochOverlays created = await first.PrepareAsync(7);
+        await created.Active.DisposeAsync();
+        await created.Hidden.DisposeAsync();
+        EpochStore store = Store("one");
+        EpochOverlays opened = (await store.OpenAsync(7)).ShouldNotBeNull();
+        (await store.IsInPlaceAsync(7)).ShouldBeTrue();
+
+        Directory.Delete(Buffers, recursive: true);
+
+        (await store.IsInPlaceAsync(7)).ShouldBeFalse();
+        await opened.Active.DisposeAsync();
+        await opened.Hidden.DisposeAsync();
+    }
+
+    [Fact]
     public async Task A_torn_or_modified_record_is_an_error()
     {
         await Store("one").CommitAsync(new(7, EpochPhase.Replicating));

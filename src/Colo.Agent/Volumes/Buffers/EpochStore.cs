@@ -99,6 +99,21 @@ public sealed class EpochStore : IBufferStore
         }
     });
 
+    public async ValueTask<bool> IsInPlaceAsync(long epoch) => await FileThread.RunAsync(() =>
+    {
+        try
+        {
+            RequireOurs(HiddenPath(epoch));
+            RequireOurs(ActivePath(epoch));
+            return true;
+        }
+        catch (IOException e)
+        {
+            // Any other error proves nothing.
+            return e is not FileNotFoundException;
+        }
+    });
+
     public async ValueTask<EpochOverlays?> OpenAsync(long epoch)
     {
         RemoveAllBut(epoch);
@@ -107,6 +122,8 @@ public sealed class EpochStore : IBufferStore
             return null;
         }
 
+        identities[HiddenPath(epoch)] = FileIdentity.Of(HiddenPath(epoch)).Name;
+        identities[ActivePath(epoch)] = FileIdentity.Of(ActivePath(epoch)).Name;
         Qcow2Image hidden = Open(HiddenPath(epoch));
         try
         {
