@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make kubevirt`: checks the VirtualMachine of docs/claims.md against KubeVirt's API. The KubeVirt project generates TypeScript types from
+# `make kubevirt`: checks the VirtualMachine of docs/kubevirt.md against KubeVirt's API. The KubeVirt project generates TypeScript types from
 # its OpenAPI schema and publishes them. The TypeScript compiler then finds unknown fields, missing fields and wrong types.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -18,7 +18,7 @@ errors_of() {
   $work/node_modules/.bin/tsc --noEmit --skipLibCheck --target es2020 --moduleResolution node $work/vm.ts || true
 }
 
-manifest=$(sed -n '/^apiVersion: kubevirt.io/,/^```/p' docs/claims.md | sed '$d')
+manifest=$(sed -n '/^apiVersion: kubevirt.io/,/^```/p' docs/kubevirt.md | sed '$d')
 errors=$(errors_of <<<"$manifest")
 [[ -z $errors ]] || { echo "$errors"; echo "0 passed, 1 failed"; exit 1; }
 errors_of <<<"${manifest/storageClassName/storageClass}" | grep -q storageClass ||

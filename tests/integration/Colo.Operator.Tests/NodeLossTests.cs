@@ -56,11 +56,26 @@ public sealed class NodeLossTests
 
     [Theory]
     [InlineData("StatefulSet", true)]
-    [InlineData("VirtualMachineInstance", true)]
     [InlineData("DaemonSet", false)]
     [InlineData(null, false)]
     public void Only_a_pod_that_a_controller_starts_elsewhere_may_be_deleted(string? controller, bool mayMove) =>
         (PodMobility.Obstacle(Pod(controller, new())) is null).ShouldBe(mayMove);
+
+    /// <summary>A virt-launcher pod belongs to its VirtualMachineInstance, and owns the pod of its hotplugged disks.</summary>
+    [Theory]
+    [InlineData("VirtualMachineInstance")]
+    [InlineData("Pod")]
+    public void The_pods_of_a_KubeVirt_VM_may_be_deleted(string controller)
+    {
+        string[] sources = ["persistentVolumeClaim", "emptyDir", "image", "secret", "configMap", "downwardAPI", "projected", "hostPath"];
+        PodSpec spec = new()
+        {
+            Tolerations = [new("node.kubernetes.io/unreachable", "NoExecute"), new("node.kubernetes.io/unschedulable", "NoSchedule")],
+            Volumes = [.. sources.Select(source => new JsonObject { ["name"] = source, [source] = new JsonObject() })],
+        };
+
+        PodMobility.Obstacle(Pod(controller, spec)).ShouldBeNull();
+    }
 
     [Fact]
     public void A_pod_stays_if_it_tolerates_the_taint_or_has_an_attached_volume()
