@@ -1,7 +1,8 @@
-# Both images of ColoOperator from one file:
+# The three images of ColoOperator from one file:
 #
 #   docker build --target operator -t REPOSITORY-operator:TAG .
 #   docker build --target agent    -t REPOSITORY-agent:TAG .
+#   docker build --target vm       -t REPOSITORY-vm:TAG .
 #
 # A tag can be moved to another image. For a release, run `make images`, which resolves the base images to digests.
 #
@@ -10,7 +11,7 @@
 #
 #   buildah bud --build-arg SDK_IMAGE=localhost/dotnet-sdk:10 --build-arg AGENT_RUNTIME_IMAGE=localhost/aspnet:10 --target agent .
 #
-# and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent}
+# and where the programs are already built, nothing is compiled: PUBLISHED_FROM=published takes artifacts/publish/{operator,agent,vm}
 # from the build context (`dotnet publish src/Colo.Agent -c Release -o artifacts/publish/agent`, and src/Colo.Keeper into the same folder).
 
 ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
@@ -18,6 +19,9 @@ ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
 ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
 # With a package manager, because the keeper runs mkfs and mount from the agent's image.
 ARG AGENT_RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble
+ARG VM_BASE_IMAGE=docker.io/library/debian:trixie-slim
+# backports, or an image that already has QEMU 11 or later, iproute2, a shell and the .NET runtime
+ARG QEMU_FROM=backports
 # build | published
 ARG PUBLISHED_FROM=build
 
@@ -29,6 +33,7 @@ COPY src/ src/
 RUN dotnet publish src/Colo.Operator/Colo.Operator.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/operator
 RUN dotnet publish src/Colo.Agent/Colo.Agent.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
 RUN dotnet publish src/Colo.Keeper/Colo.Keeper.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/agent
+RUN dotnet publish src/Colo.VmKeeper/Colo.VmKeeper.csproj -c Release -p:RunAnalyzers=false -p:DebugType=none -p:UseAppHost=false -o /publish/vm
 
 FROM scratch AS published
 COPY artifacts/publish/ /publish/
@@ -50,6 +55,33 @@ WORKDIR /
 COPY --from=programs /publish/agent/ /app/
 EXPOSE 9540 9541 9542 9543
 ENTRYPOINT ["dotnet", "/app/colo-agent.dll"]
+
+FROM ${AGENT_RUNTIME_IMAGE} AS dotnet
+
+# Lockstep needs QEMU 11, and the same build on both nodes. Backports keep only their newest version. If this one is gone, the build
+# fails and lists the version that you can pass instead.
+FROM ${VM_BASE_IMAGE} AS backports
+ARG QEMU_VERSION=1:11.1.4+ds-1~bpo13+2
+RUN echo 'deb http://deb.debian.org/debian trixie-backports main' >/etc/apt/sources.list.d/backports.list && \
+    apt-get update && \
+    apt-get install -y --no-install-recommends iproute2 libssl3t64 libstdc++6 && \
+    { apt-get install -y --no-install-recommends --target-release trixie-backports "qemu-system-x86=$QEMU_VERSION" || \
+      { apt-cache madison qemu-system-x86; exit 1; }; } && \
+    rm -rf /var/lib/apt/lists/*
+COPY --from=dotnet /usr/share/dotnet/ /usr/share/dotnet/
+RUN ln -s /usr/share/dotnet/dotnet /usr/bin/dotnet
+
+# Both containers of a VM's pod use it: QEMU and its keeper. They run as root, because they create a tap device and connect it to a bridge.
+FROM ${QEMU_FROM} AS vm
+LABEL org.opencontainers.image.title="colo-vm" \
+      org.opencontainers.image.description="Runs one instance of a ProtectedVirtualMachine" \
+      org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only"
+ENV DOTNET_EnableDiagnostics=0 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1
+USER 0:0
+RUN qemu-system-x86_64 --version && ip -Version && dotnet --list-runtimes
+WORKDIR /
+COPY --from=programs /publish/vm/ /app/
+ENTRYPOINT ["dotnet", "/app/colo-vm-keeper.dll"]
 
 FROM ${RUNTIME_IMAGE} AS operator
 LABEL org.opencontainers.image.title="colo-operator" \

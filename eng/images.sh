@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds REPOSITORY-operator:TAG and REPOSITORY-agent:TAG from base images that are pinned by digest.
-# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE, RUNTIME_IMAGE and AGENT_RUNTIME_IMAGE
-# to use them again.
+# Builds REPOSITORY-operator:TAG, REPOSITORY-agent:TAG and REPOSITORY-vm:TAG from base images that are pinned by digest.
+# Each tag of the Dockerfile is resolved once. The results become labels: pass them as SDK_IMAGE, RUNTIME_IMAGE, AGENT_RUNTIME_IMAGE
+# and VM_BASE_IMAGE to use them again. QEMU_VERSION replaces the Dockerfile's version of QEMU.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 : "${REPOSITORY:?for example registry.example/colo}" "${TAG:?for example 0.1.0}"
@@ -16,9 +16,12 @@ pinned() {
 sdk=$(pinned SDK_IMAGE)
 runtime=$(pinned RUNTIME_IMAGE)
 agent_runtime=$(pinned AGENT_RUNTIME_IMAGE)
-for part in operator agent; do
-  [[ $part == agent ]] && base=$agent_runtime || base=$runtime
+vm_base=$(pinned VM_BASE_IMAGE)
+declare -A bases=([operator]=$runtime [agent]=$agent_runtime [vm]=$vm_base)
+for part in operator agent vm; do
   docker build --target "$part" -t "$REPOSITORY-$part:$TAG" --build-arg "SDK_IMAGE=$sdk" --build-arg "RUNTIME_IMAGE=$runtime" \
-    --build-arg "AGENT_RUNTIME_IMAGE=$agent_runtime" --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=$base" .
+    --build-arg "AGENT_RUNTIME_IMAGE=$agent_runtime" --build-arg "VM_BASE_IMAGE=$vm_base" \
+    ${QEMU_VERSION:+--build-arg "QEMU_VERSION=$QEMU_VERSION"} \
+    --label "dev.colo.sdk-image=$sdk" --label "org.opencontainers.image.base.name=${bases[$part]}" .
 done
-echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime AGENT_RUNTIME_IMAGE=$agent_runtime"
+echo "SDK_IMAGE=$sdk RUNTIME_IMAGE=$runtime AGENT_RUNTIME_IMAGE=$agent_runtime VM_BASE_IMAGE=$vm_base"

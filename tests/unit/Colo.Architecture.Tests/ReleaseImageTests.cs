@@ -8,16 +8,28 @@ public sealed class ReleaseImageTests
     private static readonly string Digest = "sha256:" + new string('a', 64);
 
     [Fact]
-    public async Task Both_images_are_built_from_base_images_that_are_pinned_by_digest()
+    public async Task All_images_are_built_from_base_images_that_are_pinned_by_digest()
     {
         string[] builds = Builds((await MakeImagesAsync($"echo '\"{Digest}\"'")).EnsureSuccess());
 
-        builds.Length.ShouldBe(2);
+        builds.Select(build => build.Split(' ')[2]).ShouldBe(["operator", "agent", "vm"]);
         foreach (string build in builds)
         {
             build.ShouldMatch($@"--build-arg SDK_IMAGE=\S+@{Digest} --build-arg RUNTIME_IMAGE=\S+@{Digest} ");
-            build.ShouldMatch($@"--build-arg AGENT_RUNTIME_IMAGE=\S+@{Digest} ");
+            build.ShouldMatch($@"--build-arg AGENT_RUNTIME_IMAGE=\S+@{Digest} --build-arg VM_BASE_IMAGE=\S+@{Digest} ");
         }
+    }
+
+    [Fact]
+    public async Task The_version_of_QEMU_is_pinned_and_can_be_replaced()
+    {
+        string dockerfile = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "Dockerfile"));
+        dockerfile.ShouldMatch(@"(?m)^ARG QEMU_VERSION=1:1[1-9]\.[^*\s]+$");
+        dockerfile.ShouldContain("qemu-system-x86=$QEMU_VERSION");
+
+        string output = (await MakeImagesAsync($"echo '\"{Digest}\"'", "QEMU_VERSION=1:12")).EnsureSuccess();
+
+        Builds(output)[^1].ShouldContain("--build-arg QEMU_VERSION=1:12 ");
     }
 
     [Fact]
@@ -32,10 +44,10 @@ public sealed class ReleaseImageTests
 
     private static string[] Builds(string output) => [.. output.Split('\n').Where(l => l.StartsWith("build ", StringComparison.Ordinal))];
 
-    private static Task<ToolResult> MakeImagesAsync(string inspect) => Tool.BashAsync(
+    private static Task<ToolResult> MakeImagesAsync(string inspect, string variables = "") => Tool.BashAsync(
         $$"""
         docker() { if [[ $1 == buildx ]]; then {{inspect}}; else echo "$@"; fi; }
         export -f docker
-        REPOSITORY=example TAG=1 '{{Repository.Root}}/eng/images.sh'
+        REPOSITORY=example TAG=1 {{variables}} '{{Repository.Root}}/eng/images.sh'
         """);
 }
