@@ -26,26 +26,47 @@ readonly repeat_seconds=300
 readonly program=tests/cluster/Colo.Cluster/bin/$configuration/net10.0/Colo.Cluster network=/run/netns/${COLO_CLUSTER:-colo-e2e}-cp
 export COLO_RESULTS=$results COLO_STATE=${COLO_STATE:-$results/cluster} COLO_PROGRAMS
 
+selection=()
+read -ra patterns <<<"${SCENARIO:-}"
+for pattern in "${patterns[@]}"; do selection+=(-method "$pattern"); done
+
+# The VMs' image is large, so only the scenarios that need it pay for it.
+needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.VmTests.* ]]; }
+
+quiet_dotnet() {
+  dotnet "$@" -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 || { cat "$results/build.log" >&2; exit 1; }
+}
+
+publish_into() { quiet_dotnet publish "src/$2" -p:RunAnalyzers=false -p:DebugType=none -o "artifacts/publish/$1"; }
+
 publish() {
-  local start=$SECONDS role project
+  local start=$SECONDS
   mkdir -p "$results"
   rm -rf artifacts/publish
-  for role in operator agent keeper; do
-    project=src/Colo.${role^}
-    dotnet publish "$project" -c "$configuration" -p:RunAnalyzers=false -p:DebugType=none -o "artifacts/publish/${role/keeper/agent}" \
-      -v quiet -nologo -clp:NoSummary >"$results/publish-$role.log" 2>&1 || { cat "$results/publish-$role.log" >&2; exit 1; }
-  done
-  dotnet build tests/cluster/Colo.Cluster -c "$configuration" -v quiet -nologo -clp:NoSummary >"$results/build.log" 2>&1 ||
-    { cat "$results/build.log" >&2; exit 1; }
+  publish_into operator Colo.Operator
+  publish_into agent Colo.Agent
+  publish_into agent Colo.Keeper
+  quiet_dotnet build tests/cluster/Colo.Cluster
+  if needs_vms; then
+    publish_into vm Colo.VmKeeper
+    quiet_dotnet build src/Colo.Cli
+  fi
   echo "published in $((SECONDS - start)) s"
+}
+
+build_images() {
+  tests/cluster/images.sh project "$results/images"
+  [[ $with_vms == false ]] || tests/cluster/images.sh vm "$results/images"
 }
 
 # Loads the images, and gives them a second tag for the upgrade scenario.
 load_images() {
-  local archives=("$results/images/operator.tar" "$results/images/agent.tar") node role
+  local roles=(operator agent) archives=() node role
+  [[ $with_vms == false ]] || roles+=(vm)
+  for role in "${roles[@]}"; do archives+=("$results/images/$role.tar"); done
   tests/cluster/load.sh "${archives[@]}"
   for node in node1 node2 node3; do
-    for role in operator agent; do
+    for role in "${roles[@]}"; do
       tests/cluster/node.sh sh "$node" ctr -n k8s.io images tag "localhost/colo-$role:e2e" "localhost/colo-$role:e2e-next" >/dev/null
     done
   done
@@ -69,7 +90,8 @@ install_chart() {
   in_cluster "$COLO_PROGRAMS/helm" install "$release" charts/colo-operator --kubeconfig "$COLO_STATE/admin.kubeconfig" \
     --namespace "$namespace" --create-namespace --wait --timeout 3m \
     --set image.repository=localhost/colo,image.tag=e2e,image.pullPolicy=Never --set operator.deletionGrace=20s \
-    --set csi.freePodsOfLostNodes=true >"$results/helm.log" 2>&1 ||
+    --set csi.freePodsOfLostNodes=true --set "vm.enabled=$with_vms,vm.accelerator=tcg,vm.allowedBridges={br-vm}" \
+    >"$results/helm.log" 2>&1 ||
     { cat "$results/helm.log" >&2; kubectl -n "$namespace" get pods -o wide >&2; return 1; }
   kubectl -n "$namespace" rollout status "daemonset/$release-agent" --timeout=120s >/dev/null
 }
@@ -78,10 +100,8 @@ in_cluster() { nsenter --net="$network" -- "$@"; }
 kubectl() { in_cluster "$COLO_PROGRAMS/kubectl" --kubeconfig "$COLO_STATE/admin.kubeconfig" "$@"; }
 
 run_scenarios() {
-  local arguments=() pattern
-  for pattern in ${SCENARIO:-}; do arguments+=(-method "$pattern"); done
   in_cluster "$program" -noColor -noLogo -showLiveOutput \
-    -result-ctrf "$results/results.json" "${arguments[@]}" 2>&1 | tee "$results/scenarios.log"
+    -result-ctrf "$results/results.json" "${selection[@]}" 2>&1 | tee "$results/scenarios.log"
 }
 
 repeat_failed() {
@@ -153,13 +173,14 @@ prepare() {
 }
 
 run() {
-  local start=$SECONDS
+  local start=$SECONDS with_vms=false
   prepare
+  if needs_vms; then with_vms=true; fi
   tests/cluster/down.sh 2>>"$results/cluster.log"
   trap clean_up EXIT
   trap 'exit 130' INT TERM
   # The images are built while the nodes boot.
-  tests/cluster/images.sh project "$results/images" 2>>"$results/cluster.log" &
+  build_images 2>>"$results/cluster.log" &
   local images=$!
   tests/cluster/up.sh 3 2>>"$results/cluster.log"
   wait "$images"

@@ -3,6 +3,7 @@
 #
 # If the machine's QEMU is older, Debian's build from trixie-backports is unpacked with its libraries into a cache (COLO_QEMU_CACHE,
 # default ~/.cache/colo-operator/qemu; 150 MB) and started through its own dynamic loader. The machine's packages stay as they are.
+# With --unpacked it always prints that build. Its folder is self-contained, so it can be copied into an image.
 set -euo pipefail
 readonly cache=${COLO_QEMU_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/qemu}
 readonly program=$cache/qemu-system-x86_64
@@ -36,9 +37,9 @@ SCRIPT
   chmod +x "$work/qemu/qemu-system-x86_64"
 }
 
-if [[ -n ${COLO_QEMU:-} ]]; then
+if [[ ${1:-} != --unpacked && -n ${COLO_QEMU:-} ]]; then
   echo "$COLO_QEMU"
-elif is_new_enough qemu-system-x86_64; then
+elif [[ ${1:-} != --unpacked ]] && is_new_enough qemu-system-x86_64; then
   command -v qemu-system-x86_64
 else
   mkdir -p "${cache%/*}"

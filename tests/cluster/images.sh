@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# images.sh pause|project FOLDER - builds container images as archives, without a registry or a Docker daemon.
+# images.sh pause|project|vm FOLDER - builds container images as archives, without a registry or a Docker daemon.
 #
 #   pause     what a pod's sandbox runs
 #   project   the operator's and the agent's, from the Dockerfile at the root and what `dotnet publish` left in artifacts/publish
+#   vm        likewise the VMs' image, but with the QEMU of eng/qemu.sh instead of the Dockerfile's
 #
-# Both use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
+# All use a cached base image (COLO_IMAGE_CACHE, default ~/.cache/colo-operator/images) with Debian's essential packages and this machine's
 # .NET runtime. It is rebuilt if the runtime or make_base changes.
 set -euo pipefail
 [[ ${COLO_OWN_MOUNTS:-} ]] || exec unshare --mount env COLO_OWN_MOUNTS=1 "$0" "$@"
@@ -14,7 +15,7 @@ mkdir -p "$2"
 out=$(cd "$2" && pwd)
 
 readonly cache=${COLO_IMAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/colo-operator/images}
-readonly runtime_image=localhost/colo/aspnet:10 pause_image=localhost/colo/pause:1
+readonly runtime_image=localhost/colo/aspnet:10 pause_image=localhost/colo/pause:1 qemu_image=localhost/colo/qemu:11
 # eng/e2e.sh passes the same names to the chart.
 readonly tag=${COLO_IMAGE_TAG:-e2e}
 
@@ -57,7 +58,7 @@ make_base() {
   local store=$1/store version=$2 container root
   mkdir -p "$store"
   # Libraries for .NET: libssl, libstdc++, zlib; no ICU, since the project is built without cultures.
-  mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g,e2fsprogs,xfsprogs,mount \
+  mmdebstrap --quiet --mode=root --variant=essential --include=ca-certificates,libssl3,libstdc++6,zlib1g,e2fsprogs,xfsprogs,mount,iproute2 \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     bookworm "$work/debian.tar" 9>&-
   root=$(dotnet_root)
@@ -80,25 +81,35 @@ make_base() {
   buildah_in "$store" push --quiet --disable-compression "$pause_image" "docker-archive:$1/pause.tar:$pause_image"
 }
 
-build_project() {
-  local role build
-  # Read the base from the cache and build into a temporary store.
-  build=(buildah_in "$work/store" --storage-opt "overlay.imagestore=$base/store")
-  mkdir -p "$work/store"
-  for role in operator agent; do
+# Reads the base from the cache and builds into a temporary store.
+buildah_on_base() { buildah_in "$work/store" --storage-opt "overlay.imagestore=$base/store" "$@"; }
+
+make_qemu_image() {
+  local container qemu
+  qemu=$("$repo/eng/qemu.sh" --unpacked)
+  container=$(buildah_on_base from --pull-never "$runtime_image")
+  buildah_on_base add --quiet "$container" "${qemu%/*}" /opt/qemu >/dev/null
+  buildah_on_base config --env 'PATH=/opt/qemu:$PATH' "$container"
+  buildah_on_base commit --quiet --rm "$container" "$qemu_image" >/dev/null
+}
+
+build() {   # ROLE...
+  local role
+  for role in "$@"; do
     say "building colo-$role"
-    "${build[@]}" build --quiet --isolation chroot --pull-never --target "$role" --tag "localhost/colo-$role:$tag" \
+    buildah_on_base build --quiet --isolation chroot --pull-never --target "$role" --tag "localhost/colo-$role:$tag" \
       --build-arg PUBLISHED_FROM=published --build-arg "RUNTIME_IMAGE=$runtime_image" \
-      --build-arg "AGENT_RUNTIME_IMAGE=$runtime_image" "$repo" >/dev/null
+      --build-arg "AGENT_RUNTIME_IMAGE=$runtime_image" --build-arg "QEMU_FROM=$qemu_image" "$repo" >/dev/null
     # A Docker archive saves the time for compressing the layers.
     rm -f "$out/$role.tar"
-    "${build[@]}" push --quiet "localhost/colo-$role:$tag" "docker-archive:$out/$role.tar:localhost/colo-$role:$tag"
+    buildah_on_base push --quiet "localhost/colo-$role:$tag" "docker-archive:$out/$role.tar:localhost/colo-$role:$tag"
   done
 }
 
 ensure_base
 case $what in
   pause) ln -f "$base/pause.tar" "$out/pause.tar" 2>/dev/null || cp "$base/pause.tar" "$out/pause.tar" ;;
-  project) build_project ;;
+  project) build operator agent ;;
+  vm) make_qemu_image; build vm ;;
   *) say "no '$what'"; exit 1 ;;
 esac

@@ -20,6 +20,8 @@ readonly switch_ip=$network.1               # the bridge, and the API server
 readonly pods=10.244                        # node I gives its pods 10.244.I.0/24
 readonly services=10.96.0.0/16 api_service_ip=10.96.0.1
 readonly switch_ns=$cluster-cp bridge=$cluster-br
+# The layer 2 network of the VMs. The switch is .1, the guest of eng/vm-guest is .10, and node I is .10I.
+readonly lan=10.77.0 lan_bridge=$cluster-lan node_lan_bridge=br-vm
 
 # Kubernetes' defaults for a dead node (50 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
 # grace period.

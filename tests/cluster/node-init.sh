@@ -36,7 +36,8 @@ bind_read_only() { mount --bind "$1" "$2"; mount -o remount,bind,ro "$2"; }
 make_devices() {
   mount -t tmpfs -o mode=755 dev dev
   local device
-  for device in null zero full random urandom tty kmsg fuse loop-control; do
+  mkdir dev/net
+  for device in null zero full random urandom tty kmsg fuse loop-control net/tun; do
     [[ ! -c /dev/$device ]] || cp -a "/dev/$device" "dev/$device"
   done
   # All nodes share the kernel's loop devices. Nothing adds a file to this /dev when the kernel adds a device, so create them in advance.

@@ -3,21 +3,23 @@
 #
 #   boot         starts the node, and creates its disk if needed
 #   kill         cuts its power, without closing any connection
-#   cut          disconnects its network; its processes keep running
+#   cut          disconnects its networks; its processes keep running
+#   cut-cluster  likewise, but the network of the VMs stays connected
 #   freeze       stops all its processes; its connections stay open
-#   heal         undoes cut and freeze
+#   heal         undoes a cut and a freeze
 #   sh COMMAND   runs a command on the node
 #   pids WORD    prints the host PIDs of its processes whose command line contains WORD
 . "$(dirname "$0")/lib.sh"
 . "$here/certs.sh"
 verb=$1 node=$2 ip=$(node_ip "$2")
 shift 2
-readonly cable=$cluster-${node#node} ns=$cluster-$node folder=$state/nodes/$node
+readonly cable=$cluster-${node#node} lan_cable=$cluster-l${node#node} ns=$cluster-$node folder=$state/nodes/$node
 readonly disk=$folder/disk
 
 boot() {
   ended "$node" || die "$node is running"
   make_cable
+  make_lan_cable
   [[ -d $disk ]] || make_disk
   mkdir -p "$folder/root"
   ln -f "$state"/images/*.tar "$disk/var/lib/colo-images/"
@@ -62,6 +64,19 @@ make_cable() {
     "${inside[@]}" iptables -w -t nat -A $chain -d "$api_service_ip" -p tcp --dport 443 -j DNAT --to-destination "$switch_ip:6443"
   done
 }
+
+# Connects a bridge on the node to the network of the VMs.
+make_lan_cable() {
+  in_switch ip link delete "$lan_cable" 2>/dev/null || true
+  in_switch ip link add "$lan_cable" master "$lan_bridge" up type veth peer name eth1 netns "$ns"
+  nsenter --net="/run/netns/$ns" -- ip -batch - <<COMMANDS
+link add $node_lan_bridge address 02:77:00:00:01:0${node#node} up type bridge forward_delay 0
+link set eth1 master $node_lan_bridge up
+address add $lan.10${node#node}/24 dev $node_lan_bridge
+COMMANDS
+}
+
+set_cables() { printf "link set %s $1\n" "$cable" "$lan_cable" | in_switch ip -batch -; }   # up|down
 
 # /etc and /var survive a power loss. /usr is this machine's, mounted read-only.
 make_disk() {
@@ -134,11 +149,13 @@ YAML
 
 # Disconnect first. Dying processes send FIN or RST, but a machine without power does not.
 kill_() {
-  in_switch ip link set "$cable" down
+  set_cables down
   end_node "$node"           # its PID 1: the kernel ends every process of the pid namespace with it
 }
 
-cut_() { in_switch ip link set "$cable" down; }
+cut_() { set_cables down; }
+
+cut-cluster() { in_switch ip link set "$cable" down; }
 
 freeze() {
   cgroup_freeze "$node"
@@ -146,7 +163,7 @@ freeze() {
 }
 
 heal() {
-  in_switch ip link set "$cable" up
+  set_cables up
   cgroup_thaw "$node"
 }
 
@@ -158,7 +175,7 @@ pids() {
 }
 
 case $verb in
-  boot | freeze | heal) "$verb"; log "$node: $verb" ;;
+  boot | cut-cluster | freeze | heal) "$verb"; log "$node: $verb" ;;
   kill | cut) "${verb}_"; log "$node: $verb" ;;
   sh) in_node "$node" "$@" ;;
   pids) pids "$1" ;;

@@ -21,6 +21,9 @@ internal sealed record Node(string Name)
     /// <summary>Disconnects the network. The processes keep running.</summary>
     public Task CutAsync() => ClusterSettings.ScriptAsync("node.sh", "cut", Name);
 
+    /// <summary>Disconnects the cluster's network, but not that of the VMs.</summary>
+    public Task CutFromClusterAsync() => ClusterSettings.ScriptAsync("node.sh", "cut-cluster", Name);
+
     public Task HealAsync() => ClusterSettings.ScriptAsync("node.sh", "heal", Name);
 
     /// <summary>Drops all packets between the two nodes, in both directions.</summary>

@@ -48,6 +48,16 @@ public abstract class Scenario(KubeCluster cluster) : IAsyncLifetime
         return claim;
     }
 
+    /// <summary>Applies nothing yet. The leading operator runs on the VM's third node.</summary>
+    internal async Task<Vm> VmAsync()
+    {
+        Node leader = await cluster.LeaderAsync() ?? throw new InvalidOperationException("no operator leads");
+        Node[] others = [.. cluster.Nodes.Where(node => node != leader)];
+        Vm vm = new(cluster, others[0], others[1]);
+        volumes.Add(vm);
+        return vm;
+    }
+
     /// <summary>Injects a fault under load. The secondary's node must take over, and the old primary must stop acknowledging.</summary>
     /// <returns>The time from the old primary's last acknowledgement to the new primary's first.</returns>
     internal static async Task<TimeSpan> TakeoverAsync(GuestWriter old, GuestWriter successor, Func<Task> fault)
@@ -77,6 +87,7 @@ internal static class FailureDump
         foreach ((string name, string[] arguments) in new (string, string[])[]
         {
             ("volumes.yaml", ["get", "rvol", "-A", "-o", "yaml"]),
+            ("vms.yaml", ["get", "pvm", "-A", "-o", "yaml"]),
             ("events.txt", ["get", "events", "-A", "--sort-by=.metadata.creationTimestamp"]),
             ("pods.txt", ["get", "pods", "-A", "-o", "wide"]),
             ("nodes.txt", ["describe", "nodes"]),

@@ -1,0 +1,268 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using Colo.Cluster.Lab;
+using Colo.Contracts;
+using Colo.Testing;
+using Colo.Testing.Kube;
+using Colo.Testing.Local;
+
+namespace Colo.Cluster.Scenarios;
+
+/// <summary>A Linux guest in a ProtectedVirtualMachine stores the records that a client sends over one TCP connection.</summary>
+/// <remarks>eng/e2e.sh builds the VM's image only if a scenario of this class is selected.</remarks>
+public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
+{
+    [Fact]
+    public async Task Vm_in_lockstep_whose_node_is_killed()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        await using RecordClient client = new();
+        long killed = 0;
+        Measurements.Add("kill: the connection paused for", await client.LongestPauseAsync(async () =>
+        {
+            await vm.First.KillAsync();
+            killed = Stopwatch.GetTimestamp();
+        }));
+        Measurements.Add("decision to running", (await vm.WaitRunsOnAsync(vm.Second)).Record.LastFailover!.Duration!.Value);
+
+        Measurements.Add("new secondary: the connection paused for", await client.LongestPauseAsync(async () =>
+        {
+            await vm.WaitProtectedAsync(vm.Second, vm.Third);
+            Measurements.Add("kill to Protected on the third node", Stopwatch.GetElapsedTime(killed));
+        }));
+
+        // The new pair protects the same connection. The first node returns first, so that the cluster keeps two nodes.
+        await Cluster.HealthyAsync();
+        await vm.WaitProtectedAsync(vm.Second, vm.Third);
+        Measurements.Add("second kill: the connection paused for", await client.LongestPauseAsync(vm.Second.KillAsync));
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_in_lockstep_whose_node_loses_its_network()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        (await AnswersOnAsync(vm.First)).ShouldBeTrue("the probe must work before the cut");
+        await using RecordClient client = new();
+
+        Measurements.Add("cut: the connection paused for", await client.LongestPauseAsync(vm.First.CutAsync));
+
+        await vm.WaitRunsOnAsync(vm.Second);
+        (await AnswersOnAsync(vm.First)).ShouldBeFalse("the former primary must not continue for clients on its side");
+        await HealAsync(vm, client);
+    }
+
+    /// <summary>The former primary stays on the client's network, with the same addresses as its successor.</summary>
+    [Fact]
+    public async Task Vm_whose_node_loses_only_the_cluster_network()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        await using RecordClient client = new();
+
+        Measurements.Add("cut: the connection paused for", await client.LongestPauseAsync(vm.First.CutFromClusterAsync));
+
+        await vm.WaitRunsOnAsync(vm.Second);
+        await HealAsync(vm, client);
+    }
+
+    [Fact]
+    public async Task Vm_whose_secondary_loses_its_node()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        await using RecordClient client = new();
+
+        Measurements.Add("kill: the connection paused for", await client.LongestPauseAsync(vm.Second.KillAsync));
+
+        (await vm.WaitProtectedAsync(vm.First, vm.Third)).Record.Term.ShouldBe(1);
+        await client.WaitForRecordsAsync();
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_in_lockstep_whose_node_is_emptied_by_a_drain()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Lockstep);
+        await using RecordClient client = new();
+        try
+        {
+            Measurements.Add("drain: the connection paused for", await client.LongestPauseAsync(async () =>
+            {
+                long start = Stopwatch.GetTimestamp();
+                await Cluster.Kubectl.OutputAsync("drain", vm.First.Name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=80s");
+                Measurements.Add("drain took", Stopwatch.GetElapsedTime(start));
+                await vm.WaitRunsOnAsync(vm.Second);
+            }));
+            await WaitQemuEndedAsync(vm.First);
+        }
+        finally
+        {
+            await Cluster.Kubectl.OutputAsync("uncordon", vm.First.Name);
+        }
+
+        await vm.WaitAsync("Protected again", s => s.Phase == VmPhase.Protected);
+        await client.WaitForRecordsAsync();
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_in_mode_Restart_whose_node_is_killed()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Restart);
+        string firstBoot = await vm.BootIdAsync();
+        await using RecordClient client = new();
+        await client.WaitForRecordsAsync();
+
+        await vm.First.KillAsync();
+        long killed = Stopwatch.GetTimestamp();
+
+        (await vm.WaitRunsOnAsync(vm.Second)).Record.LastFailover!.Reboots.ShouldBeTrue();
+        Measurements.Add("kill to QEMU running on the other node", Stopwatch.GetElapsedTime(killed));
+        (await vm.BootIdAsync()).ShouldNotBe(firstBoot);
+        Measurements.Add("kill to the guest's first answer", Stopwatch.GetElapsedTime(killed));
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_that_is_controlled_with_coloctl()
+    {
+        Vm vm = await ProtectedAsync(ProtectionMode.Restart);
+        await using RecordClient client = new();
+        foreach (string verb in (string[])["protect", "failover", "protect", "test-failover", "protect", "suspend"])
+        {
+            Measurements.Add($"{verb}: the connection paused for", await client.LongestPauseAsync(async () =>
+            {
+                await using RunningTool command = await ColoctlAsync(verb, vm.Name, "--timeout=80s");
+                (await command.WaitAsync(Poll.StepTimeout)).EnsureSuccess();
+            }));
+        }
+
+        await using RunningTool status = await ColoctlAsync("status");
+        (await status.WaitAsync()).EnsureSuccess().ShouldMatch($"(?s)protection is suspended.*Primary: +{vm.First.Name}, term 3");
+
+        // The terminal of the guest echoes the line. The console ends at Ctrl-].
+        await using RunningTool console = await ColoctlAsync("console", vm.Name);
+        await console.Process.StandardInput.WriteLineAsync("knock");
+        await Poll.UntilAsync("the console answers", () => Task.FromResult(console.Output.Contains("knock") ? null : console.Error));
+        await console.Process.StandardInput.WriteAsync('\x1d');
+        (await console.WaitAsync()).EnsureSuccess();
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
+    public async Task Vm_whose_volumes_are_missing()
+    {
+        Vm vm = await VmAsync();
+        await vm.ApplyAsync(ProtectionMode.Lockstep);
+
+        VmStatus status = await vm.WaitAsync("VolumeMissing", s => s.Reason == "VolumeMissing");
+
+        status.Conditions.ShouldAllBe(c => c.Status == "False" && c.Message.Contains($"the volume {vm.Name}-boot does not exist"));
+        Measurements.Add(status.Message);
+        await vm.ApplyVolumesAsync();
+        await vm.WaitProtectedAsync(vm.First, vm.Second);
+    }
+
+    [Fact]
+    public async Task Vm_whose_second_node_lacks_its_bridge()
+    {
+        Vm vm = await VmAsync();
+        await RenameAsync(Vm.Bridge, "br-away");
+        await RunsUnprotectedAsync(vm, cause: Vm.Bridge, repair: () => RenameAsync("br-away", Vm.Bridge));
+
+        Task RenameAsync(string from, string to) => ClusterSettings.ScriptAsync(
+            "node.sh", "sh", vm.Second.Name, "sh", "-c", $"ip link set {from} down && ip link set {from} name {to} up");
+    }
+
+    [Fact]
+    public async Task Vm_whose_second_node_lacks_memory()
+    {
+        Vm vm = await VmAsync();
+        await Cluster.Kubectl.ApplyAsync(
+            $$$$"""
+            apiVersion: v1
+            kind: Pod
+            metadata: {name: ballast, namespace: default}
+            spec:
+              nodeName: {{{{vm.Second.Name}}}}
+              containers:
+                - name: pause
+                  image: localhost/colo/pause:1
+                  resources: {requests: {memory: "{{{{await FreeMemoryAsync(vm.Second) - (128 << 20)}}}}"}}
+            """);
+        await RunsUnprotectedAsync(vm, cause: "memory", repair: () => Cluster.Kubectl.OutputAsync("delete", "pod", "ballast"));
+    }
+
+    /// <summary>The VM must run and name the cause. After the repair, it must become protected without a new boot.</summary>
+    private static async Task RunsUnprotectedAsync(Vm vm, string cause, Func<Task> repair)
+    {
+        string boot;
+        try
+        {
+            await vm.ApplyVolumesAsync();
+            await vm.ApplyAsync(ProtectionMode.Lockstep);
+            VmStatus status = await vm.WaitAsync(
+                $"not protected because of the {cause}",
+                s => s.Conditions.Any(c => c is { Type: ConditionType.Protected, Status: "False" } && c.Message.Contains(cause)));
+            status.Conditions.ShouldContain(c => c.Type == ConditionType.Ready && c.Status == "True");
+            Measurements.Add(status.Message);
+            boot = await vm.BootIdAsync();
+        }
+        finally
+        {
+            await repair();
+        }
+
+        await vm.WaitProtectedAsync(vm.First, vm.Second);
+        (await vm.BootIdAsync()).ShouldBe(boot);
+    }
+
+    /// <summary>The former primary must end when its node is back, and must not disturb the connection.</summary>
+    private static async Task HealAsync(Vm vm, RecordClient client)
+    {
+        string[] former = await vm.First.PidsAsync("qemu-system");
+        await vm.First.HealAsync();
+        await WaitQemuEndedAsync(vm.First, former);
+        VmStatus status = await vm.WaitAsync("Protected again", s => s.Phase == VmPhase.Protected);
+        (status.Record.Primary!.Node, status.Record.Term).ShouldBe((vm.Second.Name, 2));
+        await client.WaitForRecordsAsync();
+        await vm.VerifyAsync(client);
+    }
+
+    private static Task WaitQemuEndedAsync(Node node, string[]? pids = null) => Poll.UntilAsync(
+        $"the former primary on {node.Name} has ended",
+        async () => (await node.PidsAsync("qemu-system")).Any(pid => pids?.Contains(pid) != false) ? "it runs" : null);
+
+    /// <summary>Connects to the guest from the node itself.</summary>
+    private static async Task<bool> AnswersOnAsync(Node node) => (await ClusterSettings.ScriptAsync(
+        "node.sh", "sh", node.Name, "sh", "-c",
+        $"echo boot | socat -t 5 - TCP:{RecordClient.GuestAddress}:{RecordClient.Port},connect-timeout=5 || true")).Trim().Length > 0;
+
+    private static async Task<RunningTool> ColoctlAsync(params string[] arguments) => RunningTool.Start(
+        Built.Program("Colo.Cli", "coloctl"),
+        ["vm", .. arguments, "--kubeconfig", ClusterSettings.Kubeconfig],
+        new Dictionary<string, string> { ["PATH"] = Path.GetDirectoryName(await KubePrograms.PathOfAsync("kubectl"))! });
+
+    private async Task<Vm> ProtectedAsync(ProtectionMode mode)
+    {
+        Vm vm = await VmAsync();
+        await vm.ApplyVolumesAsync();
+        long start = Stopwatch.GetTimestamp();
+        await vm.ApplyAsync(mode);
+        await vm.WaitProtectedAsync(vm.First, mode == ProtectionMode.Lockstep ? vm.Second : null);
+        Measurements.Add("apply to Protected", Stopwatch.GetElapsedTime(start));
+        await vm.BootIdAsync();
+        return vm;
+    }
+
+    /// <summary>The memory in bytes that the node's pods have not requested.</summary>
+    private async Task<long> FreeMemoryAsync(Node node)
+    {
+        JsonNode found = await Cluster.Kubectl.JsonAsync("get", "node", node.Name);
+        string requests = await Cluster.Kubectl.OutputAsync(
+            "get", "pods", "-A", $"--field-selector=spec.nodeName={node.Name}", "-o", "jsonpath={.items[*].spec..requests.memory}");
+        return Bytes((string)found["status"]!["allocatable"]!["memory"]!)
+            - requests.Trim().Split(' ', StringSplitOptions.RemoveEmptyEntries).Sum(Bytes);
+
+        static long Bytes(string text) => ByteQuantity.TryParse(text, out ByteQuantity size) ? size.Bytes : throw new FormatException(text);
+    }
+}
