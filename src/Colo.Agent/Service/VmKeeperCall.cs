@@ -7,8 +7,11 @@ namespace Colo.Agent.Service;
 /// <summary>Passes an order of the control plane to a VM's keeper. Failures are not logged, because orders repeat all the time.</summary>
 internal static class VmKeeperCall
 {
-    /// <summary>A keeper answers within a quarter of a second. This ends the call of a caller that has set no deadline.</summary>
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
+    /// <summary>
+    /// A keeper answers within a quarter of a second. This must end before the control plane's deadline of 1.5 s. Otherwise a keeper that
+    /// hangs would look like a silent node.
+    /// </summary>
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     public static async Task<VmReport> SendAsync(string socketDirectory, VmOrder order, CancellationToken token)
     {
