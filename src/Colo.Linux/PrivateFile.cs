@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Text;
 using Colo.Linux.Native;
@@ -61,6 +62,22 @@ public static class PrivateFile
             file!.Dispose();
             return null;
         }
+    }
+
+    /// <summary>Connects to a unix socket in a directory to which a less trusted process can write. Follows no link at the end.</summary>
+    /// <exception cref="SocketException">ConnectionRefused: the path is missing or no socket, or no process listens.</exception>
+    public static async Task ConnectAsync(Socket socket, string path, CancellationToken token)
+    {
+        int fd = Libc.Open(path, Constants.O_PATH | Constants.O_NOFOLLOW | Constants.O_CLOEXEC, 0);
+        if (fd < 0)
+        {
+            bool isMissing = Marshal.GetLastPInvokeError() == Errno.ENOENT;
+            throw new SocketException((int)(isMissing ? SocketError.ConnectionRefused : SocketError.SocketError));
+        }
+
+        // This name leads to the opened file itself, even if that is a symbolic link.
+        using SafeFileHandle opened = new(fd, ownsHandle: true);
+        await socket.ConnectAsync(new UnixDomainSocketEndPoint($"/proc/self/fd/{fd}"), token);
     }
 
     /// <summary>Atomically makes the path a hard link to an existing file or socket. False if that fails.</summary>

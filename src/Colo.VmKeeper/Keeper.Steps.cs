@@ -19,9 +19,9 @@ internal sealed partial class Keeper
     /// <summary>False after a restart of the keeper, which then connects the networks again.</summary>
     private bool isConnected;
 
-    private VmMachine Machine => own.Machine!;
+    private VmMachine Machine => field ??= VolumeDocument.FromJson<VmMachine>(options.Machine);
 
-    private VmDisks Disks => field ??= new(Machine, options.SocketDirectory, directory, options.Token);
+    private VmDisks Disks => field ??= new(Machine, directory, options.Token);
 
     private VmNetworks Networks => new(Machine, options.VmUid, options.Token);
 
@@ -30,7 +30,7 @@ internal sealed partial class Keeper
         switch (step)
         {
             case KeeperStep.StartPrimary or KeeperStep.StartSecondary:
-                await StartAsync(VolumeDocument.FromJson<VmMachine>(current.Machine), step == KeeperStep.StartSecondary, token);
+                await StartAsync(step == KeeperStep.StartSecondary, token);
                 return;
             case KeeperStep.Abandon:
                 Enter(VmState.Failed, "it was ended before it had started");
@@ -82,16 +82,16 @@ internal sealed partial class Keeper
         }
     }
 
-    private async Task StartAsync(VmMachine machine, bool isSecondary, CancellationToken token)
+    private async Task StartAsync(bool isSecondary, CancellationToken token)
     {
         if (isSecondary)
         {
             // A primary runs without a missing network. A secondary that lacks it would be useless.
-            await new VmNetworks(machine, options.VmUid, options.Token).PrepareAsync(token);
-            new VmDisks(machine, options.SocketDirectory, directory, options.Token).CreateScratchImages();
+            await Networks.PrepareAsync(token);
+            Disks.CreateScratchImages();
         }
 
-        Enter(VmState.Starting, change: state => state with { Machine = machine, IsSecondary = isSecondary });
+        Enter(VmState.Starting, change: state => state with { IsSecondary = isSecondary });
     }
 
     private async Task SuperviseAsync(QmpClient monitor, CancellationToken token)

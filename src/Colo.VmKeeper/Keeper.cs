@@ -19,6 +19,9 @@ internal sealed partial class Keeper
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan IdlePause = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>QEMU chooses the texts of its errors, and a report must fit into one message.</summary>
+    private const int MaxMessageLength = VolumeStatus.MaxTextLength;
+
     private readonly KeeperOptions options;
     private readonly VmDirectory directory;
     private readonly QemuProcess qemu;
@@ -46,7 +49,9 @@ internal sealed partial class Keeper
     {
         VmDirectory directory = new(options.SocketDirectory, options.VmUid, options.Token);
         Directories.Create(directory.Qemu);
-        RemoveFormerInstances(directory, options);
+
+        // The kubelet creates the directory with mode 0755.
+        PrivateDirectory.Close(directory.Root);
         using QemuProcess qemu = new(options, directory);
         Keeper keeper = new(options, directory, qemu, log);
 
@@ -61,19 +66,6 @@ internal sealed partial class Keeper
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
             // QEMU continues. The next keeper finds it.
-        }
-    }
-
-    /// <summary>A pod that is deleted leaves its directory behind.</summary>
-    private static void RemoveFormerInstances(VmDirectory directory, KeeperOptions options)
-    {
-        string prefix = VmDirectory.NameOf(options.VmUid, 0)[..^1];
-        foreach (string other in Directory.GetDirectories(Path.GetDirectoryName(directory.Root)!, prefix + "*"))
-        {
-            if (long.TryParse(Path.GetFileName(other)[prefix.Length..], provider: null, out long token) && token < options.Token)
-            {
-                Directory.Delete(other, recursive: true);
-            }
         }
     }
 
@@ -101,7 +93,7 @@ internal sealed partial class Keeper
             }
             catch (Exception e) when (e is IOException or JsonException or UnauthorizedAccessException)
             {
-                log.StepFailed(step, e.Message);
+                log.StepFailed(step, Printable.Of(e.Message, MaxMessageLength));
                 await FailAsync(step, e.Message);
             }
 
@@ -123,7 +115,7 @@ internal sealed partial class Keeper
         }
 
         // The other VM may take over. This one must then not answer ARP or IPv6, which the lockstep does not hold, with the same address.
-        if (own is { IsSecondary: false, Machine: not null, State: not VmState.Copying })
+        if (own is { IsSecondary: false, State: not (VmState.Idle or VmState.Copying) })
         {
             isConnected = false;
             await Task.WhenAny(Networks.DisconnectAsync());
@@ -136,7 +128,7 @@ internal sealed partial class Keeper
     {
         while (true)
         {
-            // Only the agent can connect, and each call has a timeout, so the number of calls is small.
+            // Outside this pod, only the agent reaches the directory. Each call has a timeout, so the number of calls is small.
             _ = AnswerAsync(await listener.AcceptAsync(stop), stop);
         }
     }
@@ -220,6 +212,7 @@ internal sealed partial class Keeper
 
     private void Enter(VmState state, string message = "", Func<KeeperState, KeeperState>? change = null)
     {
+        message = Printable.Of(message, MaxMessageLength);
         lock (guard)
         {
             KeeperState next = (change?.Invoke(own) ?? own) with { State = state, Message = message };

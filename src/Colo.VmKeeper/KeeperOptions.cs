@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.Json;
 using Colo.Contracts;
 using Colo.Hosting;
 
@@ -6,7 +7,7 @@ namespace Colo.VmKeeper;
 
 public sealed class KeeperOptions : IProgramOptions
 {
-    [Option("DIR", "The socket directory of this node's agent")]
+    [Option("DIR", "The socket directory of this node's agent. The keeper uses only its own directory in DIR-vms")]
     public string SocketDirectory { get; set; } = "";
 
     [Option("UID", "UID of the VM")]
@@ -14,6 +15,9 @@ public sealed class KeeperOptions : IProgramOptions
 
     [Option("NUMBER", "Token of the instance")]
     public long Token { get; set; }
+
+    [Option("JSON", "The hardware, as in status.record.machine. No order can change it")]
+    public string Machine { get; set; } = "";
 
     [Option("IP", "The address at which a secondary listens for its primary", PodVariable = "POD_IP")]
     public string Address { get; set; } = "127.0.0.1";
@@ -42,6 +46,23 @@ public sealed class KeeperOptions : IProgramOptions
         if (!IPAddress.TryParse(Address, out _))
         {
             yield return $"--address: '{Address}' is not an IP address";
+        }
+
+        foreach (string fault in MachineFaults())
+        {
+            yield return $"--machine: {fault}";
+        }
+    }
+
+    private IEnumerable<string> MachineFaults()
+    {
+        try
+        {
+            return VmRules.FaultsOf(VolumeDocument.FromJson<VmMachine>(Machine));
+        }
+        catch (JsonException e)
+        {
+            return [e.Message];
         }
     }
 }

@@ -12,8 +12,6 @@ internal sealed record KeeperState
     /// <summary>The highest revision of an order so far.</summary>
     public long Revision { get; init; }
 
-    public VmMachine? Machine { get; init; }
-
     /// <summary>True until the takeover is complete.</summary>
     public bool IsSecondary { get; init; }
 

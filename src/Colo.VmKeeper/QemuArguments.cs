@@ -13,7 +13,7 @@ internal static class QemuArguments
         "-machine", "pc", "-nodefaults", "-no-user-config", "-display", "none",
         "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny",
         "-cpu", machine.Cpu.Model, "-smp", $"{machine.Cpu.Cores}", "-m", $"{machine.Memory.Bytes}B",
-        "-qmp", $"unix:{QemuProcess.MonitorSocket},server=on,wait=off",
+        "-qmp", $"unix:{VmDirectory.MonitorSocketName},server=on,wait=off",
         "-chardev", "socket,id=console,path=console.sock,server=on,wait=off,logfile=console.log,logappend=on",
         "-serial", "chardev:console",
 
@@ -28,7 +28,7 @@ internal static class QemuArguments
     [
         "-drive",
         $"if=none,id=disk-{disk.Name},werror=stop,rerror=stop,driver=raw,file.driver=nbd,file.server.type=unix,"
-            + $"file.server.path={VmDisks.SocketOf(index)},file.export={export},file.reconnect-delay={ReconnectSeconds}",
+            + $"file.server.path={VmDirectory.DiskSocketName(index)},file.export={export},file.reconnect-delay={ReconnectSeconds}",
         "-device", $"virtio-blk-pci,drive=disk-{disk.Name},serial={disk.Name}" + (index == 0 ? ",bootindex=1" : ""),
     ];
 
@@ -40,7 +40,7 @@ internal static class QemuArguments
     [
         // QEMU drops the upper image when it leaves the lockstep. As a node of its own, the connection stays until the takeover is done.
         "-blockdev",
-        $"driver=nbd,node-name=trigger-export{index},server.type=unix,server.path={VmDisks.SocketOf(index)},"
+        $"driver=nbd,node-name=trigger-export{index},server.type=unix,server.path={VmDirectory.DiskSocketName(index)},"
             + $"export={disk.Uid}/trigger@{token}",
         "-drive", $"if=none,id=triggerbase{index},driver=null-co,size=1M,read-zeroes=on",
         "-drive",

@@ -14,8 +14,6 @@ namespace Colo.VmKeeper;
 /// </summary>
 internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) : IDisposable
 {
-    public const string MonitorSocket = "monitor.sock";
-
     /// <summary>COLO hangs or crashes in older versions.</summary>
     private const int FirstLockstepVersion = 11;
 
@@ -159,7 +157,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
         Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(PathOf(MonitorSocket)), token);
+            await PrivateFile.ConnectAsync(socket, PathOf(VmDirectory.MonitorSocketName), token);
         }
         catch (Exception e) when (e is SocketException or OperationCanceledException)
         {

@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
+using Colo.Linux;
 using Microsoft.Win32.SafeHandles;
 
 namespace Colo.VmKeeper;
@@ -18,7 +19,7 @@ internal static class SerialConsole
         using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
         try
         {
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(Path.Combine(directory, "console.sock")));
+            await PrivateFile.ConnectAsync(socket, Path.Combine(directory, "console.sock"), CancellationToken.None);
         }
         catch (SocketException)
         {

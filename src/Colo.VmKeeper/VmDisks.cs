@@ -9,7 +9,7 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.VmKeeper;
 
 /// <summary>The keeper's dealings with the agent. Colo.Agent/Volumes/Guests/README.md describes the exports.</summary>
-internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirectory directory, long instanceToken)
+internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long instanceToken)
 {
     /// <summary>The promotion needs the operator and the API server. After this time the VM boots again instead.</summary>
     private static readonly TimeSpan PromotionTimeout = TimeSpan.FromMinutes(2);
@@ -17,16 +17,14 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
 
     private readonly List<NbdClientDevice> watched = [];
 
-    public static string SocketOf(int index) => $"disk{index}.sock";
-
     public static string ScratchImageOf(int index) => $"scratch{index}.qcow";
 
-    /// <summary>QEMU gets links, so that it cannot reach other volumes. An agent that restarts creates new sockets.</summary>
+    /// <summary>Passes the agent's links on to QEMU. An agent that restarts creates new sockets.</summary>
     public void LinkSockets()
     {
-        foreach ((int index, VmDisk disk) in machine.Disks.Index())
+        foreach (string name in Enumerable.Range(0, machine.Disks.Count).Select(VmDirectory.DiskSocketName))
         {
-            PrivateFile.TryLink(AgentSocketOf(disk), Path.Combine(directory.Qemu, SocketOf(index)));
+            PrivateFile.TryLink(Path.Combine(directory.Root, name), Path.Combine(directory.Qemu, name));
         }
     }
 
@@ -116,5 +114,6 @@ internal sealed class VmDisks(VmMachine machine, string socketDirectory, VmDirec
 
     private static string Loss(VmDisk disk) => $"the volume {disk.Volume} no longer matches its memory. The agent's log says why";
 
-    private string AgentSocketOf(VmDisk disk) => Path.Combine(socketDirectory, disk.Uid + ".sock");
+    private string AgentSocketOf(VmDisk disk) =>
+        Path.Combine(directory.Root, VmDirectory.DiskSocketName(machine.Disks.Index().First(each => each.Item == disk).Index));
 }

@@ -149,6 +149,8 @@ public static class AgentHost
         builder.Services.AddSingleton<NodeReport>();
         builder.Services.AddSingleton<StatusBroadcaster>();
         builder.Services.AddHostedService<StatusPoller>();
+        builder.Services.AddSingleton<VmDirectories>();
+        builder.Services.AddHostedService(services => services.GetRequiredService<VmDirectories>());
     }
 
     private static void AddAgentMetrics(this WebApplicationBuilder builder)

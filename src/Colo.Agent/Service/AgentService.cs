@@ -12,6 +12,7 @@ public sealed class AgentService(
     PrepareParser parser,
     StatusBroadcaster broadcaster,
     NodeReport node,
+    VmDirectories vms,
     IHostApplicationLifetime lifetime,
     AgentOptions options,
     TimeProvider time,
@@ -104,7 +105,7 @@ public sealed class AgentService(
     });
 
     public override Task<VmReport> SyncVm(VmOrder request, ServerCallContext context) =>
-        VmKeeperCall.SendAsync(options.SocketDirectory, request, context.CancellationToken);
+        VmKeeperCall.SendAsync(options.SocketDirectory, vms, request, context.CancellationToken);
 
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
         HandleAsync(context, async () =>

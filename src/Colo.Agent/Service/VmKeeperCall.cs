@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using Colo.Contracts;
+using Colo.Linux;
 using Grpc.Core;
 
 namespace Colo.Agent.Service;
@@ -13,11 +14,16 @@ internal static class VmKeeperCall
     /// </summary>
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
-    public static async Task<VmReport> SendAsync(string socketDirectory, VmOrder order, CancellationToken token)
+    public static async Task<VmReport> SendAsync(string socketDirectory, VmDirectories directories, VmOrder order, CancellationToken token)
     {
         if (!VolumeRules.IsName(order.VmUid) || order.Token <= 0)
         {
             throw new RpcException(new(StatusCode.InvalidArgument, "vm_uid must be 1 to 63 of [a-z0-9-], and token must be above 0"));
+        }
+
+        if (order.Disks.Count > VmRules.MaxDisks || !order.Disks.All(VolumeRules.IsName))
+        {
+            throw new RpcException(new(StatusCode.InvalidArgument, $"disks must be at most {VmRules.MaxDisks} UIDs"));
         }
 
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -25,12 +31,13 @@ internal static class VmKeeperCall
         try
         {
             using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-            string path = new VmDirectory(socketDirectory, order.VmUid, order.Token).KeeperSocket;
-            await socket.ConnectAsync(new UnixDomainSocketEndPoint(path), limit.Token);
+            VmDirectory directory = new(socketDirectory, order.VmUid, order.Token);
+            directories.Prepare(directory, order.Disks);
+            await PrivateFile.ConnectAsync(socket, directory.KeeperSocket, limit.Token);
             await KeeperMessage.SendAsync(socket, order, limit.Token);
             return await KeeperMessage.ReceiveAsync(socket, VmReport.Parser, limit.Token);
         }
-        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+        catch (Exception e) when (e is SocketException or IOException or UnauthorizedAccessException or OperationCanceledException)
         {
             throw new RpcException(new(StatusCode.NotFound, "the keeper does not answer"));
         }

@@ -109,7 +109,7 @@ public sealed class VmLoop(
 
     public Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
     {
-        new VmProcesses(layout, instance.Node, vm.Uid, instance.Token).Start();
+        new VmProcesses(layout, instance.Node, vm.Uid, instance.Token).Start(machine);
         return Task.CompletedTask;
     }
 

@@ -35,6 +35,8 @@ public sealed class VmProcesses
 
     private string PidDirectory => Path.Combine(layout.VmInstances(node, vmUid), Token.ToString(CultureInfo.InvariantCulture));
 
+    private string MachineFile => Path.Combine(PidDirectory, "machine.json");
+
     public static IEnumerable<VmProcesses> Find(LocalLayout layout, IEnumerable<string> nodes, IEnumerable<LocalVm> vms) =>
         from node in nodes
         from vm in vms
@@ -42,11 +44,12 @@ public sealed class VmProcesses
         from path in Directory.GetDirectories(layout.VmInstances(node, vm.Uid))
         select new VmProcesses(layout, node, vm.Uid, long.Parse(Path.GetFileName(path), CultureInfo.InvariantCulture));
 
-    public void Start()
+    public void Start(VmMachine machine)
     {
         string program = ProgramPath.VmKeeper();
         Directories.Create(Files.Qemu);
         Directories.Create(PidDirectory);
+        PrivateFile.Replace(MachineFile, VolumeDocument.ToJson(machine));
         qemu.Start("/bin/sh", ["-c", VmDirectory.QemuScript, "sh", Files.Qemu]);
         StartKeeper(program);
     }
@@ -68,6 +71,7 @@ public sealed class VmProcesses
         Directories.Delete(PidDirectory);
     }
 
-    private void StartKeeper(string program) =>
-        keeper.Start(program, ["--socket-directory", layout.Sockets(node), "--vm-uid", vmUid, "--token", $"{Token}"]);
+    private void StartKeeper(string program) => keeper.Start(
+        program,
+        ["--socket-directory", layout.Sockets(node), "--vm-uid", vmUid, "--token", $"{Token}", "--machine", File.ReadAllText(MachineFile)]);
 }

@@ -6,7 +6,7 @@ namespace Colo.Contracts;
 /// <summary>Sends and receives the one message of each direction on a connection to a VM's keeper.</summary>
 public static class KeeperMessage
 {
-    /// <summary>An order for 8 disks and 4 networks takes about 3 KiB.</summary>
+    /// <summary>An order takes less than 1 KiB, and a report less than 3 KiB.</summary>
     private const int MaxBytes = 16 << 10;
 
     public static async Task SendAsync(Socket socket, IMessage message, CancellationToken token)

@@ -2,7 +2,10 @@ using System.Globalization;
 
 namespace Colo.Contracts;
 
-/// <summary>The files of one instance of a VM. They lie below the agent's socket directory, where the agent finds the keeper.</summary>
+/// <summary>
+/// The files of one instance of a VM. They lie beside the agent's socket directory: on the same mount, which hard links need, but out of
+/// reach for the pods that mount the sockets.
+/// </summary>
 public sealed class VmDirectory(string socketDirectory, string vmUid, long token)
 {
     /// <summary>
@@ -10,19 +13,30 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
     /// the keeper has written the command line, and runs it once.
     /// </summary>
     public const string QemuScript =
-        """cd "$1" && until [ -e command ]; do sleep 0.05; done && mv command started && { sh started 2>errors; echo $? >exit-code; }""";
+        """umask 077; cd "$1" && until [ -e command ]; do sleep 0.05; done && mv command started """
+        + "&& { sh started 2>errors; echo $? >exit-code; }";
+
+    public const string KeeperSocketName = "keeper.sock";
+    public const string QemuName = "qemu";
+    public const string MonitorSocketName = "monitor.sock";
 
     /// <summary>The path of a unix socket has at most 107 bytes, so the name has only the start of the UID.</summary>
-    public string Root { get; } = Path.Combine(socketDirectory, "vms", NameOf(vmUid, token));
+    public string Root { get; } = Path.Combine(ParentOf(socketDirectory), NameOf(vmUid, token));
 
-    public string KeeperSocket => Path.Combine(Root, "keeper.sock");
+    public string KeeperSocket => Path.Combine(Root, KeeperSocketName);
 
     /// <summary>The only directory that QEMU needs. It has the monitor, the console, and links to the sockets of the disks.</summary>
-    public string Qemu => Path.Combine(Root, "qemu");
+    public string Qemu => Path.Combine(Root, QemuName);
 
     public string ConsoleSocket => Path.Combine(Qemu, "console.sock");
 
     public string ConsoleLog => Path.Combine(Qemu, "console.log");
+
+    /// <summary>The directory of all instances of a node.</summary>
+    public static string ParentOf(string socketDirectory) => Path.TrimEndingDirectorySeparator(socketDirectory) + "-vms";
+
+    /// <summary>The agent links the socket of each disk into <see cref="Root"/>, and the keeper links it into <see cref="Qemu"/>.</summary>
+    public static string DiskSocketName(int index) => $"disk{index}.sock";
 
     public static string NameOf(string vmUid, long token) =>
         string.Create(CultureInfo.InvariantCulture, $"{vmUid[..Math.Min(8, vmUid.Length)]}-{token}");

@@ -13,6 +13,8 @@ public static class VmRules
     /// <summary>With more processors, two VMs differ so often that nearly every answer needs a checkpoint.</summary>
     public const int MaxLockstepCores = 8;
 
+    public const int MaxDisks = 8;
+
     /// <summary>A virtio disk has a serial number of 20 characters.</summary>
     internal const string DeviceNameAllowed = "1 to 20 lower-case letters, digits or '-'";
 
@@ -54,6 +56,17 @@ public static class VmRules
     /// <summary>The limits and rules that a spec breaks. A stored VM may be older than a rule.</summary>
     public static IEnumerable<string> FaultsOf(VmSpec spec) =>
         FaultsOf(spec, SpecField.OfVm).Concat(All.Where(rule => !rule.Holds(spec)).Select(rule => $"spec.{rule.Path} {rule.Message}"));
+
+    /// <summary>The texts of a machine become arguments of QEMU and of ip, in which a comma or a space would add an option.</summary>
+    public static IEnumerable<string> FaultsOf(VmMachine machine) => FaultsOf(
+        new VmSpec
+        {
+            Cpu = machine.Cpu,
+            Memory = machine.Memory,
+            Disks = [.. machine.Disks.Select(disk => new VmDiskSpec { Name = disk.Name, Volume = disk.Volume })],
+            Networks = machine.Networks,
+        })
+        .Concat(machine.Disks.Where(disk => !VolumeRules.IsName(disk.Uid)).Select(_ => "the UID of a disk must be 1 to 63 of [a-z0-9-]"));
 
     private static IEnumerable<string> FaultsOf(object section, IReadOnlyList<SpecField> fields) => fields.SelectMany(field =>
         field.Property.GetValue(section) is not { } value ? []

@@ -18,7 +18,7 @@ public sealed record VmSpec
     public required ByteQuantity Memory { get; init; }
 
     /// <summary>The disks. The VM boots from the first one.</summary>
-    [Items(Min = 1, Max = 8)]
+    [Items(Min = 1, Max = VmRules.MaxDisks)]
     public required IReadOnlyList<VmDiskSpec> Disks { get; init; }
 
     /// <summary>The network interfaces. Each is connected to a layer 2 network that both nodes have.</summary>

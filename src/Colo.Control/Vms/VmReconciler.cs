@@ -128,7 +128,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Token = instance.Token,
                 Revision = record.Revision,
                 Goal = goal,
-                Machine = VolumeDocument.ToJson(record.Machine),
+                Disks = { record.Machine!.Disks.Select(disk => disk.Uid) },
                 Secondary = secondary is null ? null : new(secondary) { Token = record.Secondary!.Token },
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),

@@ -12,6 +12,7 @@ internal static class Constants
     public const int POSIX_FADV_RANDOM = 1;
     public const int POSIX_FADV_DONTNEED = 4;
     public const int O_CLOEXEC = 0x80000;
+    public const int O_PATH = 0x200000;
 
     public const int RWF_DSYNC = 2;
     public const int RWF_NOWAIT = 8;

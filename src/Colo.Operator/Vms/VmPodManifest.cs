@@ -80,7 +80,7 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
                 containers = new[] { Qemu(isSecondary) },
                 volumes = AndTun(
                     HostPath("tun", Tun, "CharDevice"),
-                    HostPath("sockets", options.SocketDirectory, "Directory"), HostPath("qemu", directory.Qemu, "DirectoryOrCreate")),
+                    HostPath("keeper", directory.Root, "DirectoryOrCreate"), HostPath("qemu", directory.Qemu, "DirectoryOrCreate")),
             },
         },
         VolumeDocument.JsonOptions)!;
@@ -107,12 +107,12 @@ internal sealed class VmPodManifest(VmOptions options, ObjectMetadata vm, VmInst
         args = (string[])
         [
             "--socket-directory", options.SocketDirectory, "--vm-uid", vm.Uid!, "--token", Token, "--address", "$(POD_IP)",
-            "--accelerator", options.Accelerator,
+            "--accelerator", options.Accelerator, "--machine", VolumeDocument.ToJson(machine),
         ],
         env = new[] { new { name = "POD_IP", valueFrom = new { fieldRef = new { fieldPath = "status.podIP" } } } },
         securityContext = SecurityContext(),
         resources = Resources(milliCpus: 10, requestBytes: 64 << 20, limitBytes: 256 << 20),
-        volumeMounts = Mounts("sockets", options.SocketDirectory),
+        volumeMounts = Mounts("keeper", directory.Root),
     };
 
     private object Qemu(bool isSecondary)

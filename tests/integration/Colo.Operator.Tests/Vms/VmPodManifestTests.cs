@@ -35,11 +35,19 @@ public sealed class VmPodManifestTests
     }
 
     [Fact]
+    public void A_pod_mounts_only_its_own_directory_which_is_outside_that_of_the_sockets() =>
+        Pod(new())["spec"]!["volumes"]!.AsArray().Select(volume => (string?)volume!["hostPath"]!["path"])
+            .ShouldBe(["/run/colo/sockets-vms/01234567-1", "/run/colo/sockets-vms/01234567-1/qemu"]);
+
+    [Fact]
     public async Task The_container_of_QEMU_survives_SIGTERM_and_ends_with_its_code_and_errors()
     {
         using TempDirectory sockets = new();
         string[] command =
-            [.. Pod(new() { SocketDirectory = sockets.Path })["spec"]!["containers"]![0]!["command"]!.AsArray().Select(a => (string)a!)];
+        [
+            .. Pod(new() { SocketDirectory = Path.Combine(sockets.Path, "sockets") })["spec"]!["containers"]![0]!["command"]!
+                .AsArray().Select(a => (string)a!),
+        ];
         Directory.CreateDirectory(command[^1]);
         await File.WriteAllTextAsync(Path.Combine(command[^1], "command"), "kill -TERM $PPID; echo no such CPU >&2; exit 3");
         ToolResult ended = await Tool.RunAsync(command[0], command[1..]);

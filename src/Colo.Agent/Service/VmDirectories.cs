@@ -1,0 +1,136 @@
+using System.Collections.Concurrent;
+using System.Net.Sockets;
+using Colo.Agent.Options;
+using Colo.Contracts;
+using Colo.Linux;
+
+namespace Colo.Agent.Service;
+
+/// <summary>
+/// Links the sockets of a VM's disks into its <see cref="VmDirectory"/>, so that its pod needs no access to the other sockets. Removes the
+/// directory after the instance has ended.
+/// </summary>
+public sealed class VmDirectories(AgentOptions options, TimeProvider time) : BackgroundService
+{
+    /// <summary>A pod that starts has no sockets yet, but it gets orders. This time covers a change of the operator's leader.</summary>
+    public static readonly TimeSpan AbandonedAfter = TimeSpan.FromMinutes(1);
+
+    /// <summary>A restarted agent has new sockets. Without an operator, the guests wait this long for the new links.</summary>
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The file with the UIDs of an instance's disks. It lies beside the directory, so that the pod cannot change it.</summary>
+    private const string DisksSuffix = ".disks";
+
+    private readonly string parent = VmDirectory.ParentOf(options.SocketDirectory);
+    private readonly ConcurrentDictionary<string, long> aliveAt = new(StringComparer.Ordinal);
+    private readonly Lock linking = new();
+
+    /// <summary>Call this for each order. The first one fixes the disks of the instance.</summary>
+    /// <exception cref="IOException">The instance has no directory, or its disks cannot be linked.</exception>
+    public void Prepare(VmDirectory directory, IEnumerable<string> diskUids)
+    {
+        if (!Directory.Exists(directory.Root))
+        {
+            throw new DirectoryNotFoundException();
+        }
+
+        PrivateDirectory.Close(parent);
+        aliveAt[directory.Root] = time.GetTimestamp();
+        lock (linking)
+        {
+            if (!File.Exists(directory.Root + DisksSuffix))
+            {
+                PrivateFile.Replace(directory.Root + DisksSuffix, string.Join('\n', diskUids));
+            }
+        }
+
+        Link(directory.Root);
+    }
+
+    /// <summary>Renews the links, and removes what is abandoned.</summary>
+    public async Task SweepAsync(CancellationToken token)
+    {
+        if (!Directory.Exists(parent))
+        {
+            return;
+        }
+
+        PrivateDirectory.Close(parent);
+        IEnumerable<string> listed = Directory.GetFiles(parent, "*" + DisksSuffix).Select(file => file[..^DisksSuffix.Length]);
+        foreach (string root in Directory.GetDirectories(parent).Concat(listed).Union(aliveAt.Keys, StringComparer.Ordinal))
+        {
+            try
+            {
+                await SweepAsync(root, token);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // One instance must not keep the others from their links. The next sweep retries.
+            }
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        using PeriodicTimer timer = new(Interval, time);
+        while (await timer.WaitForNextTickAsync(stoppingToken))
+        {
+            try
+            {
+                await SweepAsync(stoppingToken);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                // Orders fail for the same reason, and the VM's status shows that.
+            }
+        }
+    }
+
+    private async Task SweepAsync(string root, CancellationToken token)
+    {
+        TimeSpan quiet = time.GetElapsedTime(aliveAt.GetOrAdd(root, time.GetTimestamp()));
+        if (quiet > Interval
+            && (await ListensAsync(Path.Combine(root, VmDirectory.KeeperSocketName), token)
+                || await ListensAsync(Path.Combine(root, VmDirectory.QemuName, VmDirectory.MonitorSocketName), token)))
+        {
+            aliveAt[root] = time.GetTimestamp();
+        }
+        else if (quiet > AbandonedAfter)
+        {
+            Directories.Delete(root);
+            File.Delete(root + DisksSuffix);
+            aliveAt.TryRemove(root, out _);
+            return;
+        }
+
+        Link(root);
+    }
+
+    private void Link(string root)
+    {
+        lock (linking)
+        {
+            string[] uids = File.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
+            foreach ((int index, string uid) in uids.Index())
+            {
+                PrivateFile.TryLink(
+                    Path.Combine(options.SocketDirectory, uid + ".sock"), Path.Combine(root, VmDirectory.DiskSocketName(index)));
+            }
+        }
+    }
+
+    /// <summary>True if in doubt. A QEMU whose backlog is full fails the connection at once, with another error.</summary>
+    private static async Task<bool> ListensAsync(string path, CancellationToken token)
+    {
+        try
+        {
+            using Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+            await PrivateFile.ConnectAsync(socket, path, token);
+            return true;
+        }
+        catch (SocketException e)
+        {
+            return e.SocketErrorCode != SocketError.ConnectionRefused;
+        }
+    }
+}

@@ -1,0 +1,99 @@
+using System.Net.Sockets;
+using Colo.Agent.Service;
+using Colo.Contracts;
+using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
+
+namespace Colo.Agent.Tests;
+
+public sealed class VmDirectoriesTests : IDisposable
+{
+    private readonly TempDirectory run = new(onTmpfs: true);
+    private readonly FakeTimeProvider time = new();
+    private readonly VmDirectory instance;
+
+    public VmDirectoriesTests()
+    {
+        instance = new(run.File("s"), "vm", token: 1);
+        Directory.CreateDirectory(run.File("s"));
+        Directory.CreateDirectory(instance.Qemu);
+    }
+
+    private string Parent => VmDirectory.ParentOf(run.File("s"));
+
+    [Fact]
+    public async Task A_restarted_agent_links_the_disks_of_the_first_order_without_a_new_one()
+    {
+        using VmDirectories former = NewAgent();
+        former.Prepare(instance, ["own"]);
+        former.Prepare(instance, ["other"]);
+        await File.WriteAllTextAsync(run.File("s/own.sock"), "new socket");
+
+        using VmDirectories restarted = NewAgent();
+        await restarted.SweepAsync(CancellationToken.None);
+
+        (await File.ReadAllTextAsync(Path.Combine(instance.Root, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
+    }
+
+    [Theory]
+    [InlineData("keeper.sock")]
+    [InlineData("qemu/monitor.sock")]
+    public async Task A_directory_is_removed_only_after_its_sockets_have_closed(string name)
+    {
+        using VmDirectories agent = NewAgent();
+        agent.Prepare(instance, ["own"]);
+        using (Listen(Path.Combine(instance.Root, name)))
+        {
+            await SweepLaterAsync(agent);
+            Directory.Exists(instance.Root).ShouldBeTrue();
+        }
+
+        await SweepLaterAsync(agent);
+        Directory.GetFileSystemEntries(Parent).ShouldBeEmpty();
+    }
+
+    [Fact]
+    public async Task Orders_keep_the_directory_of_a_pod_that_has_not_started()
+    {
+        using VmDirectories agent = NewAgent();
+        agent.Prepare(instance, []);
+        time.Advance(2 * VmDirectories.AbandonedAfter);
+        agent.Prepare(instance, []);
+
+        await agent.SweepAsync(CancellationToken.None);
+
+        Directory.Exists(instance.Root).ShouldBeTrue();
+    }
+
+    [Fact]
+    public async Task A_symbolic_link_to_another_socket_is_not_followed()
+    {
+        using VmDirectories agent = NewAgent();
+        using Socket victim = Listen(run.File("victim"));
+        File.CreateSymbolicLink(instance.KeeperSocket, run.File("victim"));
+        agent.Prepare(instance, []);
+
+        await SweepLaterAsync(agent);
+
+        victim.Poll(0, SelectMode.SelectRead).ShouldBeFalse();
+        Directory.Exists(instance.Root).ShouldBeFalse();
+    }
+
+    public void Dispose() => run.Dispose();
+
+    private static Socket Listen(string path)
+    {
+        Socket socket = new(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        socket.Bind(new UnixDomainSocketEndPoint(path));
+        socket.Listen();
+        return socket;
+    }
+
+    private VmDirectories NewAgent() => new(new() { SocketDirectory = run.File("s") }, time);
+
+    private Task SweepLaterAsync(VmDirectories agent)
+    {
+        time.Advance(2 * VmDirectories.AbandonedAfter);
+        return agent.SweepAsync(CancellationToken.None);
+    }
+}
