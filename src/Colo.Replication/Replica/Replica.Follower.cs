@@ -15,6 +15,11 @@ public sealed partial class Replica
     /// <summary>Half of what the NBD server allows for a handshake.</summary>
     private static readonly TimeSpan TakeoverWait = TimeSpan.FromSeconds(5);
 
+    /// <summary>A follower can read the writes of a new consumer for this long. Each check reads the record.</summary>
+    private static readonly TimeSpan ConsumerCheckInterval = TimeSpan.FromSeconds(10);
+
+    private const string UsedByPod = "a pod uses the volume";
+
     /// <summary>The last follower whose promotion has begun. Its secondary role may be gone.</summary>
     private volatile Follower? promotedFollower;
 
@@ -32,14 +37,14 @@ public sealed partial class Replica
             return $"the replica on {environment.NodeName} is not an open secondary";
         }
 
-        if (metadata.Known is { Fill: FillState.Pending })
-        {
-            // The read updates the stored state.
-            await role.TryReadRecordAsync(token);
-        }
-
+        // The read also updates the stored state of the fill.
+        VolumeRecord? record = await role.TryReadRecordAsync(token);
         return metadata.Known is { Fill: FillState.Pending } ? "the volume is not filled yet"
-            : role.Replica.FollowRefusal(fencingToken) ?? (role.IsConnected ? null : "the primary is not connected to this secondary");
+            : role.Replica.FollowRefusal(fencingToken)
+                ?? (!role.IsConnected ? "the primary is not connected to this secondary"
+                    : record is null ? "the record cannot be read"
+                    : record.Consumers.Count > 0 ? UsedByPod
+                    : null);
     }
 
     /// <summary>Makes the VM with this fencing token the follower of the secondary, and takes the first checkpoint.</summary>
@@ -56,6 +61,7 @@ public sealed partial class Replica
         {
             Follower added = await role.Replica.FollowAsync(fencingToken, () => TriggerRefusalAsync(role));
             _ = LogAsync(added);
+            _ = WatchConsumersAsync(added, role);
             return added;
         }
         catch (ReplicationException e)
@@ -212,6 +218,20 @@ public sealed partial class Replica
 
     private async Task WaitAsync(Task task, TimeSpan limit, CancellationToken token) =>
         await task.WaitAsync(limit, environment.Time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    /// <summary>Runs beside the triggers, because both VMs stand still during a trigger.</summary>
+    private async Task WatchConsumersAsync(Follower follower, SecondaryRole role)
+    {
+        while (follower.State == FollowerState.Following)
+        {
+            await WaitAsync(follower.Decided, ConsumerCheckInterval, CancellationToken.None);
+            if (follower.State == FollowerState.Following
+                && await role.TryReadRecordAsync(CancellationToken.None) is { Consumers.Count: > 0 })
+            {
+                follower.Leave(UsedByPod);
+            }
+        }
+    }
 
     private async Task LogAsync(Follower follower)
     {

@@ -149,6 +149,15 @@ public sealed class FollowerTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     }
 
     [Fact]
+    public async Task No_VM_may_follow_a_volume_that_a_pod_uses()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        nodes.Change(uid, r => r with { Consumers = [new("a", r.Revision + 1, ConsumerAccess.Exclusive)] });
+
+        (await RefusalAsync(uid, "/trigger@2")).Message.ShouldContain("a pod uses the volume");
+    }
+
+    [Fact]
     public async Task The_shared_socket_has_no_exports_for_a_secondary_VM()
     {
         string uid = await nodes.CreateAsync("a", "b");
