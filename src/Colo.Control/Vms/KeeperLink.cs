@@ -10,6 +10,12 @@ internal sealed class KeeperLink : IAsyncDisposable
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>Each answer with news causes a reconcile, and a faulty node may have news all the time.</summary>
+    private static readonly TimeSpan ShortestCallInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>An IPv6 address, a key and nine ports take less than 200 bytes.</summary>
+    private const int MaxEndpointBytes = 256;
+
     private readonly IAgents agents;
     private readonly string node;
     private readonly TimeProvider time;
@@ -26,6 +32,18 @@ internal sealed class KeeperLink : IAsyncDisposable
     {
         (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
         running = Task.Run(RunAsync);
+    }
+
+    /// <summary>The endpoint becomes part of the primary's order. A keeper drops an order that is too long, and would seem dead.</summary>
+    /// <exception cref="InvalidDataException">The report is invalid. Its sender then counts as silent.</exception>
+    public static void Require(VmReport answer)
+    {
+        if (answer.Endpoint?.CalculateSize() > MaxEndpointBytes)
+        {
+            throw new InvalidDataException($"it reports an endpoint of more than {MaxEndpointBytes} bytes");
+        }
+
+        ReportCheck.Require(answer);
     }
 
     public ObservedInstance Observe()
@@ -72,10 +90,14 @@ internal sealed class KeeperLink : IAsyncDisposable
                 return;
             }
 
+            // A new order does not end this wait, because a report can cause one.
+            Task interval = Task.Delay(ShortestCallInterval, time, CancellationToken.None);
             if (!await TryCallAsync(next, token))
             {
                 await Task.Delay(RetryPause, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
+
+            await interval;
         }
     }
 
@@ -87,7 +109,7 @@ internal sealed class KeeperLink : IAsyncDisposable
         {
             VmReport answer =
                 await agents.Client(node).SyncVmAsync(next, deadline: DateTime.UtcNow + CallTimeout, cancellationToken: token);
-            ReportCheck.Require(answer);
+            Require(answer);
             bool isNews = answer.Version != next.SeenVersion || silentSince is not null;
             lock (guard)
             {

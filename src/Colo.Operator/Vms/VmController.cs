@@ -14,13 +14,44 @@ internal sealed class VmController(
     /// <summary>A reconcile waits only for the API server, never for a node. All VMs of a lost node fail over at the same time.</summary>
     private const int Workers = 16;
 
+    /// <summary>A tenant must leave workers for the failovers of the others.</summary>
+    private const int WorkersOfNamespace = Workers * 3 / 4;
+
+    private static readonly TimeSpan WorkerRecheck = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan OrphanRecheck = TimeSpan.FromSeconds(5);
 
     private readonly ConcurrentDictionary<ObjectKey, VmSession> sessions = new();
+    private readonly Lock guard = new();
+    private readonly List<ObjectKey> busy = [];
 
     public Task RunAsync(CancellationToken token) => Together.RunAsync(token, watch.RunAsync, ControlAsync);
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
+    {
+        lock (guard)
+        {
+            if (busy.Count(other => other.Namespace == key.Namespace) >= WorkersOfNamespace)
+            {
+                return ReconcileResult.After(WorkerRecheck);
+            }
+
+            busy.Add(key);
+        }
+
+        try
+        {
+            return await ReconcileVmAsync(key, token);
+        }
+        finally
+        {
+            lock (guard)
+            {
+                busy.Remove(key);
+            }
+        }
+    }
+
+    private async Task<ReconcileResult> ReconcileVmAsync(ObjectKey key, CancellationToken token)
     {
         Resource<ProtectedVirtualMachine>? vm = watch.Vm(key);
         if (sessions.TryGetValue(key, out VmSession? session) && session.Uid != vm?.Uid)

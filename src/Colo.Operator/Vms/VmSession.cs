@@ -27,6 +27,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     private readonly ObjectKey key = first.Key;
     private readonly NewestVersion<ProtectedVirtualMachine> newest = new();
+    private readonly StatusBudget budget = new(time);
     private readonly VmReconciler reconciler = new(watch.Cluster.Agents, time, () => watch.Queue.Add(first.Key));
     private readonly long? adoptedAt = first.Value.Status?.Record.Primary is null ? null : time.GetTimestamp();
     private IReadOnlyList<Resource<VmPod>> pods = [];
@@ -77,7 +78,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         VmStatus stored = Vm.Value.Status ?? new();
         bool onlyCounters = stored.Checkpoint is not null && status.Checkpoint is not null
             && time.GetElapsedTime(writtenAt) < CounterInterval;
-        if (VolumeDocument.ToJson(onlyCounters ? status with { Checkpoint = stored.Checkpoint } : status) != VolumeDocument.ToJson(stored))
+        if (VolumeDocument.ToJson(onlyCounters ? status with { Checkpoint = stored.Checkpoint } : status) != VolumeDocument.ToJson(stored)
+            && budget.TryTake())
         {
             await StoreRecordAsync(status, token);
         }

@@ -19,6 +19,10 @@ internal sealed class VmWatch : IDisposable
 
     private readonly IReadOnlyList<Informer<ProtectedVirtualMachine>> vms;
     private readonly Informer<VmPod> pods;
+    private readonly KeyIndex<VmPod> podsByVm = new(pod => pod.VmKey() is { } vm ? [vm] : []);
+    private readonly KeyIndex<ProtectedVirtualMachine> vmsByVolume = new(vm =>
+        vm.Value.Spec.Disks.Select(disk => disk.Volume).Concat(RunningVolumesOf(vm.Value))
+            .Select(name => new ObjectKey(vm.Key.Namespace, name)));
 
     public VmWatch(
         IKubernetes api, ClusterWatch cluster, EventRecorder events, OperatorOptions options, TimeProvider time, ILogger<VmWatch> log)
@@ -30,12 +34,14 @@ internal sealed class VmWatch : IDisposable
         pods = new(api, VmPods.Type, new() { Namespace = options.Namespace, LabelSelector = VmPods.UidLabel }, time, log);
         foreach (Informer<ProtectedVirtualMachine> informer in vms)
         {
+            informer.Changed += vmsByVolume.Apply;
             informer.Changed += change => Queue.Add(change.Key);
             informer.Unreadable += vm => events.Record(
                 Type.ReferenceTo(new(vm.Metadata, null!)), EventType.Warning, EventReason.InvalidSpec,
                 $"the operator cannot read this VM: {vm.Reason}");
         }
 
+        pods.Changed += podsByVm.Apply;
         pods.Changed += OnPod;
         cluster.VolumeChanged += OnVolume;
     }
@@ -57,17 +63,12 @@ internal sealed class VmWatch : IDisposable
     public Resource<ProtectedVirtualMachine>? Vm(ObjectKey key) => vms.Select(v => v.Get(key)).FirstOrDefault(v => v is not null);
 
     /// <summary>The VMs that name the volume in their spec, or run with it.</summary>
-    public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vms.SelectMany(v => v.List())
-        .Where(vm => vm.Key.Namespace == volume.Namespace)
-        .Select(vm => vm.Value)
-        .Where(vm => vm.Spec.Disks.Any(disk => disk.Volume == volume.Name) || RunsWith(vm, volume.Name));
+    public IEnumerable<ProtectedVirtualMachine> UsersOf(ObjectKey volume) => vmsByVolume.ReferrersOf(volume).Select(vm => vm.Value);
 
     /// <summary>Includes the pods of earlier VMs with this name.</summary>
-    public IEnumerable<Resource<VmPod>> PodsOf(ObjectKey vm) => pods.List().Where(pod => pod.VmKey() == vm);
+    public IEnumerable<Resource<VmPod>> PodsOf(ObjectKey vm) => podsByVm.ReferrersOf(vm);
 
-    public static bool RunsWith(ProtectedVirtualMachine vm, string volume) =>
-        vm.Status?.Record is { Machine: { } machine } record && (record.Primary ?? record.Secondary) is not null
-        && machine.Disks.Any(disk => disk.Volume == volume);
+    public static bool RunsWith(ProtectedVirtualMachine vm, string volume) => RunningVolumesOf(vm).Contains(volume, StringComparer.Ordinal);
 
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(token, [.. vms.Select(v => (Func<CancellationToken, Task>)v.RunAsync), pods.RunAsync]);
@@ -77,6 +78,11 @@ internal sealed class VmWatch : IDisposable
         Cluster.VolumeChanged -= OnVolume;
         Queue.Dispose();
     }
+
+    private static IEnumerable<string> RunningVolumesOf(ProtectedVirtualMachine vm) =>
+        vm.Status?.Record is { Machine: { } machine } record && (record.Primary ?? record.Secondary) is not null
+            ? machine.Disks.Select(disk => disk.Volume)
+            : [];
 
     private void OnPod(ResourceChange<VmPod> change)
     {
