@@ -137,7 +137,7 @@ csi:
 # as root on every node (SECURITY.md).
 vm:
   enabled: false
-  accelerator: auto               # auto | kvm | tcg. auto uses KVM if the node has it. Both nodes of a VM need the same
+  accelerator: kvm                # kvm | tcg | auto. The emulator tcg does not isolate guests. auto uses it if the node lacks KVM
   allowedBridges: []              # the bridges of the nodes to which the VMs of all namespaces may connect
   # Resources of device plugins, such as devices.kubevirt.io/kvm and devices.kubevirt.io/tun.
   kvmResource: ""                 # empty: the pods are privileged, unless the accelerator is tcg

@@ -20,9 +20,11 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+{{- end }}
 {{- if .Values.vm.enabled }}
 ---
-# Only the other QEMU of a pair connects to a VM's pod. The guest's own traffic does not use the pod network.
+# Only the pods of VMs may connect to a VM's pod. This does not apply to a VM with a bridge, whose pod uses the network of its node.
+# The guest's own traffic does not use the pod network.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -37,5 +39,4 @@ spec:
     - from:
         - podSelector:
             matchExpressions: [{key: colo.dev/vm-uid, operator: Exists}]
-{{- end }}
 {{- end }}

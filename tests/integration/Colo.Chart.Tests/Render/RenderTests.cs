@@ -129,7 +129,7 @@ public sealed class RenderTests
         manifests.Single(m => m.Kind == "Deployment").Arguments.Where(a => a.StartsWith("--vm-", StringComparison.Ordinal)).ShouldBe(
         [
             "--vm-image=r/colo-vm:v7", "--vm-image-pull-policy=IfNotPresent", "--vm-image-pull-secrets=a,b",
-            "--vm-socket-directory=/run/x/sockets", "--vm-accelerator=auto", "--vm-allowed-bridges=br0,br1", "--vm-kvm-resource=d.io/kvm",
+            "--vm-socket-directory=/run/x/sockets", "--vm-accelerator=kvm", "--vm-allowed-bridges=br0,br1", "--vm-kvm-resource=d.io/kvm",
             "--vm-tun-resource=d.io/tun", "--vm-priority-class=high",
         ]);
     }
