@@ -266,13 +266,13 @@ public sealed record RequestStatus
     /// <summary>Explanation of the outcome.</summary>
     public string Message { get; init; } = "";
 
-    /// <summary>Time of the outcome.</summary>
+    /// <summary>Time of the outcome. For a VM, the time of the request.</summary>
     public DateTimeOffset Time { get; init; }
 }
 
 public enum RequestOutcome
 {
-    /// <summary>The request is in progress.</summary>
+    /// <summary>The request is in progress. A VM's request keeps this outcome, and record.lastFailover has its result.</summary>
     Accepted,
 
     /// <summary>The request is complete.</summary>

@@ -112,7 +112,8 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
     private Task<NbdClientDevice> ConnectAsync(VmDisk disk, string export, CancellationToken token) => NbdClient.ConnectAsync(
         new NbdClientOptions { Endpoint = NbdEndpoint.Unix(AgentSocketOf(disk), $"{disk.Uid}/{export}@{instanceToken}") }, token);
 
-    private static string Loss(VmDisk disk) => $"the volume {disk.Volume} no longer matches its memory. The agent's log says why";
+    private static string Loss(VmDisk disk) =>
+        $"the volume {disk.Volume} no longer matches the memory of the secondary VM. The agent's log says why";
 
     private string AgentSocketOf(VmDisk disk) =>
         Path.Combine(directory.Root, VmDirectory.DiskSocketName(machine.Disks.Index().First(each => each.Item == disk).Index));

@@ -13,7 +13,7 @@ public sealed record VmSpec
     /// <summary>The virtual processor.</summary>
     public CpuSpec Cpu { get; init; } = new();
 
-    /// <summary>Memory of the guest, such as 2Gi. In mode Lockstep, the second node needs twice as much.</summary>
+    /// <summary>Memory of the guest, such as 2Gi. In mode Lockstep, each of the two nodes needs twice as much.</summary>
     [Bounds(Min = "16Mi", Max = "1Ti")]
     public required ByteQuantity Memory { get; init; }
 

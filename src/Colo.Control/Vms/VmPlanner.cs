@@ -228,7 +228,7 @@ public static class VmPlanner
 
         string? refusal =
             request.Verb is not (VmRequest.Failover or VmRequest.TestFailover)
-                ? $"allowed: {VmRequest.Failover}, {VmRequest.TestFailover}"
+                ? $"the verb must be {VmRequest.Failover} or {VmRequest.TestFailover}"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
             : state.Phase != VmPhase.Protected ? state.Reason.Message
             : null;
@@ -270,7 +270,8 @@ public static class VmPlanner
         bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
         return input.WantsToRun && !isEvicted ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
-            : Change(record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The power button is pressed"));
+            : Change(
+                record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The guest is requested to shut down"));
     }
 
     /// <summary>The first half of a failover that no volume has begun by itself.</summary>
@@ -283,7 +284,7 @@ public static class VmPlanner
                 input.Disks.FirstOrDefault(disk => disk.Primary == secondary.Node) is { } moved
                     ? $"the volume {moved.Volume} has moved to {secondary.Node}"
                 : input.Primary.Hosted?.State == HostedState.Terminating ? $"its pod on {primary.Node} is being deleted"
-                : !input.AcceptsVms(primary.Node) && input.AcceptsVms(secondary.Node) ? $"{primary.Node} is being drained"
+                : !input.AcceptsVms(primary.Node) && input.AcceptsVms(secondary.Node) ? $"{primary.Node} is cordoned or excluded"
                 : null;
             return reason is null ? null : Change(record with { Failover = NewFailover(input, secondary.Node, reason) });
         }
@@ -358,7 +359,7 @@ public static class VmPlanner
                     ? NotProtected(
                         "StartingSecondary", $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
                 : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
-                    ? NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} does not follow")
+                    ? NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} is not in lockstep")
                 : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}");
         }
 
@@ -468,7 +469,8 @@ public static class VmPlanner
 
     private static string Apart(ObservedDisk first, ObservedDisk other) =>
         $"the volume {first.Volume} is on {first.Primary} and {first.Secondary}, but {other.Volume} is on {other.Primary} and "
-        + $"{other.Secondary}. Give all volumes of the VM the same spec.placement";
+        + $"{other.Secondary}. All volumes need the same two nodes. To move a replica, set spec.placement.secondaryNode, "
+        + "and exclude its present node";
 
     private static VmFailover NewFailover(VmInput input, string node, string reason) =>
         new() { Node = node, Reason = reason, StartTime = input.Now };
