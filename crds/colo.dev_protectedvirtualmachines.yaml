@@ -104,7 +104,7 @@ spec:
                     default: qemu64
                 default: {}
               memory:
-                description: Memory of the guest, such as 2Gi. In mode Lockstep, the second node needs twice as much. This field must be from 16Mi to 1Ti. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
+                description: Memory of the guest, such as 2Gi. In mode Lockstep, each of the two nodes needs twice as much. This field must be from 16Mi to 1Ti. It cannot be changed while the VM runs, because there is no hot plug. Set running to false first.
                 anyOf:
                 - type: integer
                 - type: string
@@ -497,7 +497,7 @@ spec:
                         description: "The kind of request: switchover, checkpoint, failover, resync or verify. For a VM: failover or test-failover."
                         type: string
                       outcome:
-                        description: "Outcome of the request. Accepted: The request is in progress. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
+                        description: "Outcome of the request. Accepted: The request is in progress. A VM's request keeps this outcome, and record.lastFailover has its result. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
                         type: string
                         enum:
                         - Accepted
@@ -508,7 +508,7 @@ spec:
                         description: Explanation of the outcome.
                         type: string
                       time:
-                        description: Time of the outcome.
+                        description: Time of the outcome. For a VM, the time of the request.
                         type: string
                         format: date-time
               checkpoint:

@@ -102,7 +102,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               mode:
-                description: "How your VM management uses the disk. ColoOperator starts no VM and saves no VM state. HighAvailability: You restart the VM after a failover. MicroCheckpoint: You save VM state at each checkpoint. A failover discards later writes. Colo: Like MicroCheckpoint, with a writable disk for your secondary VM. This field cannot be changed back from Colo."
+                description: "How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability. HighAvailability: You restart the VM after a failover. MicroCheckpoint: You save VM state at each checkpoint. A failover discards later writes. Colo: Like MicroCheckpoint, with a writable disk for your secondary VM. This field cannot be changed back from Colo."
                 type: string
                 enum:
                 - HighAvailability
@@ -649,7 +649,7 @@ spec:
                     description: "The kind of request: switchover, checkpoint, failover, resync or verify. For a VM: failover or test-failover."
                     type: string
                   outcome:
-                    description: "Outcome of the request. Accepted: The request is in progress. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
+                    description: "Outcome of the request. Accepted: The request is in progress. A VM's request keeps this outcome, and record.lastFailover has its result. Fulfilled: The request is complete. Refused: The operator rejected the request and changed nothing. Failed: The operator accepted the request but could not complete it."
                     type: string
                     enum:
                     - Accepted
@@ -660,7 +660,7 @@ spec:
                     description: Explanation of the outcome.
                     type: string
                   time:
-                    description: Time of the outcome.
+                    description: Time of the outcome. For a VM, the time of the request.
                     type: string
                     format: date-time
               errors:
