@@ -189,7 +189,7 @@ public sealed class VmTests(KubeCluster cluster) : Scenario(cluster)
                   image: localhost/colo/pause:1
                   resources: {requests: {memory: "{{{{await FreeMemoryAsync(vm.Second) - (128 << 20)}}}}"}}
             """);
-        await RunsUnprotectedAsync(vm, cause: "memory", repair: () => Cluster.Kubectl.OutputAsync("delete", "pod", "ballast"));
+        await RunsUnprotectedAsync(vm, cause: "free memory", repair: () => Cluster.Kubectl.OutputAsync("delete", "pod", "ballast"));
     }
 
     /// <summary>The VM must run and name the cause. After the repair, it must become protected without a new boot.</summary>
