@@ -55,7 +55,7 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
         }
         catch (IOException e)
         {
-            throw new IOException($"the network {network.Name} is not available: {e.Message}", e);
+            throw new IOException($"the network {network.Name} is not available: {e.Message.TrimEnd('.')}", e);
         }
     }));
 }
