@@ -56,7 +56,7 @@ internal sealed partial class Keeper
         await (step switch
         {
             KeeperStep.GoLive or KeeperStep.Supervise => SuperviseAsync(lockstep.Monitor, token),
-            KeeperStep.PressPowerButton => lockstep.Monitor.RunAsync("system_powerdown", null, token),
+            KeeperStep.PressPowerButton => PressPowerButtonAsync(lockstep.Monitor, token),
             KeeperStep.Listen => ListenAsync(lockstep, token),
             KeeperStep.WaitForPrimary => WaitForPrimaryAsync(lockstep, token),
             KeeperStep.BeginProtection => BeginProtectionAsync(lockstep, current, token),
@@ -112,16 +112,28 @@ internal sealed partial class Keeper
             problem = e.Message;
         }
 
-        Enter(VmState.Running, await CheckDisksAsync(monitor, token) ?? problem);
+        Enter(VmState.Running, await KeepRunningAsync(monitor, token) ?? problem);
     }
 
-    /// <summary>QEMU pauses the VM if a disk fails. Only a full pool is worth waiting for.</summary>
-    private static async Task<string?> CheckDisksAsync(QmpClient monitor, CancellationToken token)
+    private async Task PressPowerButtonAsync(QmpClient monitor, CancellationToken token)
+    {
+        await SuperviseAsync(monitor, token);
+        await monitor.RunAsync("system_powerdown", null, token);
+    }
+
+    /// <summary>Resumes a VM that is paused. QEMU also pauses it if a disk fails. Only a full pool is worth waiting for.</summary>
+    /// <returns>Why the VM may pause again, or null.</returns>
+    private static async Task<string?> KeepRunningAsync(QmpClient monitor, CancellationToken token)
     {
         string status = (string)(await monitor.RunAsync("query-status", null, token))["status"]!;
         if (status is "internal-error" or "guest-panicked")
         {
             throw new IOException($"QEMU reports {status}");
+        }
+
+        if (status is "paused" or "postmigrate" or "colo")
+        {
+            await monitor.RunAsync("cont", null, token);
         }
 
         if (status != "io-error")

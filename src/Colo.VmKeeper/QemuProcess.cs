@@ -40,7 +40,7 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     /// <summary>Completes when the copy changes its state, the lockstep fails, or QEMU ends.</summary>
     public Task News => Task.WhenAny(Volatile.Read(ref news).Task, monitor is { Closed.IsCompleted: false } ? monitor.Closed : news.Task);
 
-    public bool HasEnded => monitor is { Closed.IsCompleted: true } || Paths.Exists(PathOf("exit-code"));
+    public bool HasEnded => HasPoweredOff || monitor is { Closed.IsCompleted: true } || Paths.Exists(PathOf("exit-code"));
 
     public bool HasPoweredOff { get; private set; }
 
@@ -192,8 +192,10 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             case "RESUME":
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
                 break;
-            case "SHUTDOWN":
-                HasPoweredOff = reason == "guest-shutdown";
+            case "SHUTDOWN" when reason == "guest-shutdown":
+                // The VM has ended now, however long QEMU takes to exit.
+                HasPoweredOff = true;
+                monitor?.Dispose();
                 break;
             case "COLO_EXIT" when reason == "error":
                 hasLostLockstep = true;

@@ -56,7 +56,7 @@ internal sealed class QmpClient : IDisposable
             JsonNode answer = reply.Task.IsCompleted ? await reply.Task : throw new IOException($"{command}: QEMU has ended");
             return answer["return"] ?? throw new QmpException($"{command}: {answer["error"]?["desc"]}");
         }
-        catch (Exception e) when (e is SocketException or TimeoutException)
+        catch (Exception e) when (e is SocketException or TimeoutException or ObjectDisposedException)
         {
             throw new IOException($"{command}: QEMU does not answer", e);
         }
