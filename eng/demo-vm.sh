@@ -103,7 +103,7 @@ local_ up -f "$work/volumes.yaml" >/dev/null
 for disk in boot data; do qemu-img convert -n -f raw -O raw "$work/$disk.img" "$(uri_of "$disk")"; done
 done_ "both volumes are Protected"
 
-step "Boot the VM, and start its secondary"
+step "Boot the VM"
 cat >"$work/vm.yaml" <<'YAML'
 apiVersion: colo.dev/v1alpha1
 kind: ProtectedVirtualMachine
@@ -112,16 +112,19 @@ spec:
   memory: 128Mi
   disks: [{name: boot, volume: boot}, {name: data, volume: data}]
   networks: [{name: lan, bridge: lan}]
-  protection: {mode: Lockstep}
+  protection: {mode: Restart}
 YAML
-local_ vm up -f "$work/vm.yaml" --timeout 3m
-done_ "two QEMUs run in lockstep"
-
-step "Open a TCP connection, and store records"
+local_ vm up -f "$work/vm.yaml" --timeout 3m >/dev/null
 until { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; do (($(now_ms) - started < 300000)) && sleep 0.5 || fail "the guest does not answer"; done
 ask boot
 boot=$answer
-store_while fewer_than 50
+done_ "a client has a TCP connection to the guest"
+
+# An emulated guest must not boot in lockstep. See the limits in docs/vms.md.
+step "Start the secondary VM, and store records"
+sed -i s/Restart/Lockstep/ "$work/vm.yaml"
+under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
+store_while fewer_than $((records + 50))
 done_ "$records records, each answered after an fsync in the guest"
 
 step "Measure the pair"
