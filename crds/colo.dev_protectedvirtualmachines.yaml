@@ -329,8 +329,8 @@ spec:
                             uid:
                               description: UID of the volume.
                               type: string
-                            rollbackTerm:
-                              description: The volume's recordRollbackTerm when the VM booted. If it rises, the VM boots again.
+                            term:
+                              description: The volume's last term that the VM has used. If a later one discards writes, the VM boots again.
                               type: integer
                               format: int64
                       networks:

@@ -83,6 +83,7 @@ public sealed class VmLoop(
                     CurrentPrimary = record.Primary,
                     CurrentSecondary = record.Secondary,
                     SecondaryState = record.SecondaryState,
+                    Term = record.Term,
                     RecordRollbackTerm = record.RollbackTerm,
                     Phase = record.Term == volume.Status.Term ? volume.Status.Phase : VolumePhase.FailingOver,
                     Conditions = record.Term == volume.Status.Term ? volume.Status.Conditions : [],

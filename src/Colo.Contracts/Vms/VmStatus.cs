@@ -173,6 +173,6 @@ public sealed record VmDisk
     /// <summary>UID of the volume.</summary>
     public required string Uid { get; init; }
 
-    /// <summary>The volume's recordRollbackTerm when the VM booted. If it rises, the VM boots again.</summary>
-    public long RollbackTerm { get; init; }
+    /// <summary>The volume's last term that the VM has used. If a later one discards writes, the VM boots again.</summary>
+    public long Term { get; init; }
 }

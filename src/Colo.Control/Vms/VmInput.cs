@@ -46,6 +46,8 @@ public sealed record ObservedDisk(string Volume)
 
     public bool IsManual { get; init; }
 
+    public long Term { get; init; }
+
     public long RollbackTerm { get; init; }
 
     public static ObservedDisk Of(string name, ReplicatedVolume? volume, string? otherUser)
@@ -65,6 +67,7 @@ public sealed record ObservedDisk(string Volume)
             IsInSync = status.SecondaryState == SecondaryState.InSync,
             IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
             IsManual = volume.Spec.Failover.Policy == FailoverMode.Manual,
+            Term = status.Term,
             RollbackTerm = status.RecordRollbackTerm ?? 0,
             Obstacle =
                 otherUser is not null ? new("VolumeInUse", $"the volume {name} belongs to the VM {otherUser}")

@@ -72,6 +72,15 @@ public static class VmPlanner
                 Change(
                     record with { Failover = null, LastFailover = failover with { Duration = new(input.Now - failover.StartTime) } },
                     new("FailoverCompleted", $"The VM {(failover.Reboots ? "has booted" : "continues")} on {primary.Node}")),
+            { Primary: not null, Machine: { } machine }
+                when machine.Disks.Zip(input.Disks).Any(pair => pair.Second.Term > pair.First.Term) && RolledBack(input) is null =>
+                Change(record with
+                {
+                    Machine = machine with
+                    {
+                        Disks = [.. machine.Disks.Zip(input.Disks, (disk, seen) => disk with { Term = Math.Max(disk.Term, seen.Term) })],
+                    },
+                }),
             _ => null,
         };
     }
@@ -441,7 +450,7 @@ public static class VmPlanner
 
     /// <summary>The guest's memory contradicts such a disk. A QEMU that reconnects at that moment would get no error.</summary>
     private static ObservedDisk? RolledBack(VmInput input) =>
-        input.Disks.Zip(input.Record.Machine?.Disks ?? []).FirstOrDefault(pair => pair.First.RollbackTerm > pair.Second.RollbackTerm).First;
+        input.Disks.Zip(input.Record.Machine?.Disks ?? []).FirstOrDefault(pair => pair.First.RollbackTerm > pair.Second.Term).First;
 
     /// <summary>The token follows the clock, so that it also exceeds those of an earlier VM with the same volumes.</summary>
     private static VmInstance NewInstance(VmInput input, string node) =>
@@ -456,7 +465,7 @@ public static class VmPlanner
         [
             .. input.Spec.Disks.Zip(
                 input.Disks,
-                (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid, RollbackTerm = seen.RollbackTerm }),
+                (d, seen) => new VmDisk { Name = d.Name, Volume = d.Volume, Uid = seen.Uid, Term = seen.Term }),
         ],
         Networks = [.. input.Spec.Networks.Select(network => network with { Mac = network.Mac ?? MacOf(input.Uid, network.Name) })],
     };

@@ -166,10 +166,22 @@ public sealed class VmPlannerTests
         VmInput forced = Pair with
         {
             Record = Pair.Record with { Machine = VmPlanner.Plan(New).Next!.Machine },
-            Disks = [.. Moved(2).Select(disk => disk with { RollbackTerm = 2 })],
+            Disks = [.. Moved(2).Select(disk => disk with { Term = 2, RollbackTerm = 2 })],
         };
 
         Settle(forced).Record.Primary.ShouldNotBeNull().Stage.ShouldBe(InstanceStage.Launching);
+    }
+
+    [Fact]
+    public void A_rebuilt_record_of_a_term_that_the_vm_has_used_does_not_end_it()
+    {
+        VmInput used = Settle(Pair with
+        {
+            Record = Pair.Record with { Machine = VmPlanner.Plan(New).Next!.Machine },
+            Disks = [.. Pair.Disks.Select(disk => disk with { Term = 3 })],
+        });
+
+        Settle(used with { Disks = [.. used.Disks.Select(disk => disk with { RollbackTerm = 3 })] }).Record.ShouldBe(used.Record);
     }
 
     [Fact]
