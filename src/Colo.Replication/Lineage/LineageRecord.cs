@@ -103,6 +103,14 @@ public sealed record LineageRecord
     internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>
         node == PeerNode && writes < PeerWrites && (copy == PeerCopy || copy.IsNone || PeerCopy.IsNone);
 
+    /// <summary>
+    /// True if the copy that is to become this one's secondary was restored from a backup. A former primary has raised its count with each
+    /// restart since then, so only the count that it has announced to this copy is evidence.
+    /// </summary>
+    internal bool WasRestored(string node, LineageRecord peer) =>
+        peer.IsRolledBack
+        || HasSeenNewer(node, peer.Copy, AnnouncedWrites == 0 && peer.AnnouncedWrites > 0 ? peer.AnnouncedWrites : peer.Writes);
+
     /// <summary>From now on, the writes that this copy may lack are not copied back.</summary>
     internal LineageRecord GiveUpMissingWrites() => MayMissWrites ? this with { MayMissWrites = false, Losses = Losses.GivenUp() } : this;
 

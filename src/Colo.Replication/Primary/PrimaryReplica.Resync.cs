@@ -88,7 +88,7 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
 
             // The secondary was restored from an old copy. No map names the writes that it has lost.
-            _ when own.HasSeenNewer(link.PeerNode, peer.Record.Copy, peer.Record.Writes) => new(AttachMode.Full, AttachPlan.Full, peer),
+            _ when own.WasRestored(link.PeerNode, peer.Record) => new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
 

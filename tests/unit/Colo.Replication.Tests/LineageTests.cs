@@ -451,6 +451,30 @@ public sealed class LineageTests
     }
 
     [Fact]
+    public async Task A_restored_primary_gets_a_full_copy_after_a_failover_however_often_it_has_restarted()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
+        await pair.KillAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+        await pair.KillAsync(pair.A);
+        pair.A.Store = old;
+        await pair.A.Disk.WriteAsync(LineagePair.LengthBytes - 1, new byte[] { 0x5a });
+        for (int restart = 0; restart < 5; restart++)
+        {
+            await pair.OpenPrimaryAsync(pair.A);
+            await pair.KillAsync(pair.A);
+        }
+
+        await pair.PromoteAsync(pair.B);
+        await pair.OpenSecondaryAsync(pair.A);
+        await pair.SyncAsync(pair.B, pair.A);
+
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
