@@ -12,7 +12,7 @@ public abstract class ValidManifestTests(CrdFixture crd)
     public static TheoryData<string> Samples =>
         [.. Directory.EnumerateFiles(Path.Combine(Built.Repository, "config", "samples"), "*.yaml")
             .Where(f => File.ReadAllText(f).Contains("kind: " + ReplicatedVolume.KindName, StringComparison.Ordinal))
-            .Select(f => Path.GetFileName(f))];
+            .Select(f => Path.GetFileName(f)).Where(name => name != "vm.yaml")]; // VmSpecTests tries that one
 
     [Theory]
     [MemberData(nameof(Samples))]

@@ -54,7 +54,16 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
     /// <summary>All files of the pool must be closed first.</summary>
     public async Task MountAgainAsync()
     {
+        // This does nothing after LoseDevice.
+        await Tool.RunAsync("sync", "--file-system", Directory);
         await Eventually.TrueAsync(async () => (await Tool.RunAsync("umount", Directory)).ExitCode == 0, "the pool is unmounted");
+
+        // Another test's mount namespace may still hold the file system. A mount of the same file would get that one again.
+        if ((await Tool.RunAsync("losetup", "--associated", image)).Output.Length > 0)
+        {
+            (await Tool.BashAsync($"cp --sparse=always '{image}' '{image}.new' && mv '{image}.new' '{image}'")).EnsureSuccess();
+        }
+
         await MountAsync();
     }
 

@@ -38,12 +38,19 @@ public sealed class ConsumerChangeTests
 
         await volume.UntilAsync(r => r.Status.CurrentPrimary == secondary && r.Status.Phase == VolumePhase.Protected, "it follows");
         VolumeConsumer consumer = volume.Record.Consumers.ShouldHaveSingleItem();
-        volume.Intent = new() { SwitchOverTo = primary };
-        await volume.UntilAsync(_ => volume.Intent.SwitchOverTo is null, "the request is answered");
+
+        // A request is refused if an agent's report is late, which happens on a busy machine.
+        do
+        {
+            volume.Settled.Count.ShouldBeLessThan(5, string.Join('\n', volume.Settled));
+            volume.Intent = new() { SwitchOverTo = primary };
+            await volume.UntilAsync(r => volume.Intent.SwitchOverTo is null && r.Status.Phase == VolumePhase.Protected, "it is answered");
+        }
+        while (!volume.Settled[^1].Done);
         volume.RestartReconciler();
 
         VolumeOutcome chosen = await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "protected again");
-        chosen.Status.CurrentPrimary.ShouldBe(primary);
+        chosen.Status.CurrentPrimary.ShouldBe(primary, string.Join('\n', volume.Events));
         chosen.Status.PrimaryChosenAtRevision.ShouldNotBeNull().ShouldBeGreaterThanOrEqualTo(consumer.Token);
         volume.Fronts.Clear();
         await volume.UntilAsync(r => r.ChangedConsumers, "released");
