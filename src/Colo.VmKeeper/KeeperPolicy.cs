@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.VmKeeper;
 
-/// <summary>What a keeper stores before it acts, so that it can continue after its own restart.</summary>
+/// <summary>A keeper stores this before it acts, so that it can continue after its own restart.</summary>
 internal sealed record KeeperState
 {
     public VmState State { get; init; }

@@ -8,7 +8,7 @@ namespace Colo.Cli.Cluster;
 /// <param name="Text">Continues a sentence such as "failover of vms/erp".</param>
 internal sealed record VmChangeResult(bool IsSuccess, string Text);
 
-/// <summary>What a command writes to a VM, and how it finds the result in the status.</summary>
+/// <summary>A command's change of a VM, and the way to find its result in the status.</summary>
 /// <param name="ResultIn">Gets a status that is based on the patched spec. Returns null while the change is in progress.</param>
 internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeResult?> ResultIn)
 {

@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-/// <summary>What one VM needs from its control plane: pods and objects in Kubernetes, or processes and files on one machine.</summary>
+/// <summary>The surroundings of one VM: pods and objects in Kubernetes, or processes and files on one machine.</summary>
 /// <remarks>Methods that change something throw <see cref="IOException"/> if they fail. The next reconcile repeats them.</remarks>
 public interface IVmHost
 {
