@@ -87,7 +87,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public Task UntilProtectedAsync() => UntilAsync(status => status.Phase == VmPhase.Protected, "the VM is Protected");
 
-    /// <summary>What the guest of this instance has printed.</summary>
+    /// <summary>The serial output of this instance's guest.</summary>
     public string ConsoleOf(VmInstance instance) =>
         ProcessesOf(instance).Files.ConsoleLog is var log && File.Exists(log) ? File.ReadAllText(log) : "";
 

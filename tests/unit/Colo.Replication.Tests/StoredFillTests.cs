@@ -3,7 +3,7 @@ using Colo.Testing;
 
 namespace Colo.Replication.Tests;
 
-/// <summary>What the secondary on node "b" of term 2 stores when it reads the record.</summary>
+/// <summary>The state that the secondary on node "b" of term 2 stores when it reads the record.</summary>
 public sealed class StoredFillTests
 {
     private static readonly ReplicaSpec Spec = new(

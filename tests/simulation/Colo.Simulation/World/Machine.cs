@@ -30,7 +30,7 @@ internal sealed class Machine(string node)
     /// <summary>The state file's checksum is wrong.</summary>
     public bool IsStateRotten { get; set; }
 
-    /// <summary>What the paths lead to while the agent still has the files of a detached pool open. Otherwise null.</summary>
+    /// <summary>The files at the paths of a detached pool, while the agent still has the former ones open. Otherwise null.</summary>
     public Pool? Uncovered { get; set; }
 
     /// <summary>Called when the agent has closed the replica's files, and before a new agent starts.</summary>
