@@ -40,6 +40,9 @@ public interface IReplicationLink : IBlockDevice
     /// <summary>Like <see cref="AnnounceAsync"/>, for a later change of the guests' history. An older agent ignores it.</summary>
     ValueTask AddGuestsAsync(GuestHistory guests, CancellationToken token) => ValueTask.CompletedTask;
 
+    /// <summary>Completes when the secondary has stored the number. Called only if its report has RecentExtents.</summary>
+    ValueTask<BlockStatus> StoreSyncPointAsync(long number) => new(BlockStatus.NotSupported);
+
     /// <summary>Opens a <see cref="ChecksumDevice"/>, which the caller disposes. Null for QEMU or an older agent.</summary>
     ValueTask<IBlockDevice?> OpenChecksumsAsync(CancellationToken token) => new((IBlockDevice?)null);
 

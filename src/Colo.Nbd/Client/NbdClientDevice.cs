@@ -174,6 +174,10 @@ public sealed class NbdClientDevice : IBlockDevice
             ? pipeline.Submit(pipeline.Rent(NbdCommand.ColoCheckpoint, NbdCommandFlags.None, epoch, 0))
             : new(BlockStatus.NotSupported);
 
+    /// <summary>A server that does not know this command answers <see cref="BlockStatus.InvalidArgument"/>.</summary>
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) =>
+        pipeline.Submit(pipeline.Rent(NbdCommand.ColoSyncPoint, NbdCommandFlags.None, number, 0));
+
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
     {
         ArgumentNullException.ThrowIfNull(extents);

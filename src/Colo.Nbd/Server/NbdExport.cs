@@ -44,6 +44,9 @@ public sealed class NbdExport
     /// </summary>
     public Func<long, ValueTask<BlockStatus>>? Checkpoint { get; init; }
 
+    /// <summary>Enables the command ColoSyncPoint, and receives its number. Other requests may run meanwhile.</summary>
+    public Func<long, ValueTask<BlockStatus>>? SyncPoint { get; init; }
+
     /// <summary>If set, a new connection replaces the ones before it. Exports of the same device share one.</summary>
     public ExclusiveAccess? Access { get; init; }
 

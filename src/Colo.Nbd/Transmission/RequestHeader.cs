@@ -46,6 +46,7 @@ internal sealed class RequestValidator
     private readonly bool baseAllocation;
     private readonly bool anyContext;
     private readonly bool checkpoint;
+    private readonly bool syncPoint;
 
     public RequestValidator(NegotiatedSession session)
     {
@@ -57,6 +58,7 @@ internal sealed class RequestValidator
         format = session.Format;
         baseAllocation = session.BaseAllocation;
         checkpoint = session.Checkpoint;
+        syncPoint = session.Export.SyncPoint is not null;
         anyContext = baseAllocation || checkpoint;
     }
 
@@ -87,6 +89,7 @@ internal sealed class RequestValidator
                 return CheckContexts(ref reason) ?? CheckFlags(request, NbdCommandFlags.Fua | NbdCommandFlags.ReqOne, ref reason)
                     ?? CheckNotEmpty(request, ref reason) ?? CheckRange(request, BlockStatus.InvalidArgument, ref reason);
             case NbdCommand.ColoCheckpoint when checkpoint:
+            case NbdCommand.ColoSyncPoint when syncPoint:
                 return CheckFlags(request, NbdCommandFlags.None, ref reason) ?? CheckEpoch(request, ref reason);
             default:
                 reason = "unknown command"u8;

@@ -65,6 +65,8 @@ internal sealed partial class TransmissionSession
                     return device.FlushAsync();
                 case NbdCommand.ColoCheckpoint:
                     return export.Checkpoint!(offset);
+                case NbdCommand.ColoSyncPoint:
+                    return export.SyncPoint!(offset);
                 case var _ when request.Length == 0:
                     return new(BlockStatus.Ok);
                 case NbdCommand.Read:
@@ -268,7 +270,7 @@ internal sealed partial class TransmissionSession
     {
         NbdCommand.Read => NbdOperation.Read,
         NbdCommand.Write => NbdOperation.Write,
-        NbdCommand.Flush => NbdOperation.Flush,
+        NbdCommand.Flush or NbdCommand.ColoSyncPoint => NbdOperation.Flush,
         NbdCommand.Trim => NbdOperation.Trim,
         NbdCommand.Cache => NbdOperation.Cache,
         NbdCommand.WriteZeroes => NbdOperation.WriteZeroes,

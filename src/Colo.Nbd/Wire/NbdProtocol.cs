@@ -74,6 +74,9 @@ public enum NbdCommand : ushort
     /// in the NBD specification and fails with EINVAL unless <see cref="ColoMetaContext.Checkpoint"/> was negotiated.
     /// </summary>
     ColoCheckpoint = 0xC010,
+
+    /// <summary>Stores the number in the offset field. The length is 0. Not in the NBD specification. Only a secondary accepts it.</summary>
+    ColoSyncPoint = 0xC011,
 }
 
 /// <summary>NBD_REPLY_TYPE_*: kinds of structured reply chunks. The upper bit marks an error.</summary>

@@ -50,7 +50,7 @@ public static class LineageComparison
                 : Unknown(primary, secondary);
         }
 
-        if (secondary.Current == primary.Current)
+        if (secondary.Current == primary.Current || secondary.Current == primary.BeforeRejoin)
         {
             return primary.Base.IsNone && secondary.Target.IsNone
                 ? new(LineageVerdict.Same, $"both have generation {primary.Current}")

@@ -3,7 +3,7 @@ namespace Colo.Replication;
 /// <summary>The generation history of a replica. It is replaced atomically, and survives any crash.</summary>
 public sealed record LineageRecord
 {
-    /// <summary>Maximum number of former generations. Each outage adds two. Those in <see cref="Copies"/> are kept longer.</summary>
+    /// <summary>Maximum number of former generations. An outage adds up to two. Those in <see cref="Copies"/> are kept longer.</summary>
     public const int MaxHistory = 16;
 
     /// <summary>Maximum length of <see cref="Copies"/>. Half of the history stays free for new generations.</summary>
@@ -28,6 +28,11 @@ public sealed record LineageRecord
     /// a random ID and <see cref="Current"/> is none.
     /// </summary>
     public GenerationId Target { get; init; }
+
+    /// <summary>
+    /// The generation before the last rejoin, until the secondary has confirmed the new one. Both name the same content. Otherwise none.
+    /// </summary>
+    public GenerationId BeforeRejoin { get; init; }
 
     /// <summary>The generation of each other copy at its last attach, latest first. Its node may return after years.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
@@ -66,29 +71,28 @@ public sealed record LineageRecord
     /// <summary>Extents that may differ from the secondary since a crash of this primary.</summary>
     public IReadOnlyList<int> Suspects { get; init; } = [];
 
-    /// <summary>Extents that the secondary had not flushed. They differ if it loses its write cache.</summary>
+    /// <summary>Extents that were written shortly before the other copy was lost. They differ if that one has a new life.</summary>
     public IReadOnlyList<int> AtRisk { get; init; } = [];
 
     /// <summary>Changes whenever this copy may have lost completed writes, for example with a reboot.</summary>
     public string Life { get; init; } = "";
 
-    /// <summary>The other replica at the last attach. The next three properties are its Life, Writes and Copy at that time.</summary>
+    /// <summary>The other replica at the last attach.</summary>
     public string PeerNode { get; init; } = "";
 
     public string PeerLife { get; init; } = "";
 
-    public long PeerWrites { get; init; }
+    /// <summary>
+    /// A number that both copies store while they are connected. Only an attach and the primary's requests raise it, a restart does not.
+    /// So a copy that was reverted to a snapshot has a lower one than its peer remembers. 0 if unknown. See RECOVERY.md, "Sync points".
+    /// </summary>
+    public long SyncPoint { get; init; }
 
-    public GenerationId PeerCopy { get; init; }
+    /// <summary>The highest <see cref="SyncPoint"/> that the other replica is known to have stored.</summary>
+    public long PeerSyncPoint { get; init; }
 
-    /// <summary>Identifies this copy from its creation on. None if an older agent created it.</summary>
-    public GenerationId Copy { get; init; }
-
-    /// <summary>Counts the writes of this record. A record restored from a backup has a lower count than its peer remembers.</summary>
+    /// <summary>Counts the writes of this record, so that the agent detects an old file beside newer ones.</summary>
     public long Writes { get; init; }
-
-    /// <summary><see cref="Writes"/> at the last attach as primary, or 0 if unknown. Restarts do not raise it.</summary>
-    public long AnnouncedWrites { get; init; }
 
     /// <summary>The secondary in sync has seen a newer state of this primary. So this copy is outdated, whatever its generation.</summary>
     public bool IsRolledBack { get; init; }
@@ -99,17 +103,19 @@ public sealed record LineageRecord
         || (!IsRolledBack
             && History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent));
 
-    /// <summary>True if the peer's state was restored from a backup. A new copy on that node starts its count at 0.</summary>
-    internal bool HasSeenNewer(string node, GenerationId copy, long writes) =>
-        node == PeerNode && writes < PeerWrites && (copy == PeerCopy || copy.IsNone || PeerCopy.IsNone);
+    /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
+    internal GenerationId MapStart => !Base.IsNone ? Base : !BeforeRejoin.IsNone ? BeforeRejoin : Current;
+
+    /// <summary>True if the copy on that node is older than this one remembers it, because it was reverted to a snapshot.</summary>
+    internal bool HasSeenNewer(string node, LineageRecord other) => node == PeerNode && other.SyncPoint < PeerSyncPoint;
 
     /// <summary>
-    /// True if the copy that is to become this one's secondary was restored from a backup. A former primary has raised its count with each
-    /// restart since then, so only the count that it has announced to this copy is evidence.
+    /// A primary with a new life may have been reverted to a snapshot that is too young for the sync points to reveal. Its activity log
+    /// then lacks extents that the secondary has seen writes to.
     /// </summary>
-    internal bool WasRestored(string node, LineageRecord peer) =>
-        peer.IsRolledBack
-        || HasSeenNewer(node, peer.Copy, AnnouncedWrites == 0 && peer.AnnouncedWrites > 0 ? peer.AnnouncedWrites : peer.Writes);
+    internal IReadOnlyList<int> SuspectsWith(LineageReport? peer) => HasNewLife && peer?.RecentExtents is { } recent
+        ? [.. Suspects.Union(recent).Take(Math.Max(Suspects.Count, RecentWrites.MaxExtents)).Order()]
+        : Suspects;
 
     /// <summary>From now on, the writes that this copy may lack are not copied back.</summary>
     internal LineageRecord GiveUpMissingWrites() => MayMissWrites ? this with { MayMissWrites = false, Losses = Losses.GivenUp() } : this;
@@ -161,6 +167,9 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 {
     /// <summary>See <see cref="SecondaryReplica.CheckpointSequence"/>. An older agent reports 0.</summary>
     public long CheckpointSequence { get; init; }
+
+    /// <summary>See <see cref="RecentWrites"/>. Null for an older agent, which stores no sync points.</summary>
+    public IReadOnlyList<int>? RecentExtents { get; init; }
 }
 
 /// <summary>
@@ -169,7 +178,7 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 /// <param name="From">The generation assigned to the secondary's current content.</param>
 /// <param name="To">The secondary's generation after the checkpoint that ends the resync.</param>
 /// <param name="IsEqual">The secondary already has that content, so nothing is copied.</param>
-/// <param name="PrimaryWrites">The primary's <see cref="LineageRecord.Writes"/>.</param>
+/// <param name="PrimaryWrites">The primary's <see cref="LineageRecord.Writes"/>. Only an older agent checks it.</param>
 public sealed record LineageAnnouncement(
     Term Term, GenerationId From, GenerationId To, bool IsEqual, string PrimaryNode, long PrimaryWrites)
 {
@@ -178,7 +187,8 @@ public sealed record LineageAnnouncement(
 
     public long ForcedTerm { get; init; }
 
-    public GenerationId PrimaryCopy { get; init; }
+    /// <summary>The primary has stored this <see cref="LineageRecord.SyncPoint"/>. An older agent sends 0.</summary>
+    public long SyncPoint { get; init; }
 
     public CacheLosses Losses { get; init; }
 

@@ -21,6 +21,7 @@ public sealed class ReplicaLineage
         recorded = record.Recorded;
         map = new DirtyMapFile(store, lengthBytes);
         Activity = new ActivityLog(store, lengthBytes);
+        Recent = new RecentWrites(lengthBytes);
         isTracking = !record.Base.IsNone;
     }
 
@@ -33,6 +34,8 @@ public sealed class ReplicaLineage
     internal DirtyBitmap Dirty => map.Dirty;
 
     internal ActivityLog Activity { get; }
+
+    internal RecentWrites Recent { get; }
 
     /// <summary>The ranges that a failover reverted to older content. Kept until both copies are equal or the process ends.</summary>
     internal IReadOnlyList<BlockRange> RolledBack { get; private set; } = [];
@@ -67,27 +70,22 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(default).GiveUpMissingWrites() with
         {
             Base = default, Target = isResyncing ? newGeneration() : default, Attached = false, Suspects = [], AtRisk = [],
-            AnnouncedWrites = 0, IsRolledBack = false,
+            BeforeRejoin = default, IsRolledBack = record.IsRolledBack && !isResyncing,
         });
         await EndMapAsync();
         await Activity.ClearAsync();
     });
 
     /// <summary>Notes that a user has accepted this disk. The guests that stayed connected fail if it serves them.</summary>
-    internal ValueTask NoteAcceptedAsync() =>
-        ChangeAsync(() => WriteAsync(record with { Losses = record.Losses with { AcceptedDisk = newGeneration() } }));
+    internal ValueTask NoteAcceptedAsync() => ChangeAsync(() => WriteAsync(record with
+    {
+        Losses = record.Losses with { AcceptedDisk = newGeneration() }, SyncPoint = 0, PeerSyncPoint = 0, IsRolledBack = false,
+    }));
 
     /// <summary>Makes an inconsistent disk count as new, so that any primary may overwrite it.</summary>
     public ValueTask ResetAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(LineageRecord.Empty with
-        {
-            Writes = record.Writes,
-            Copy = record.Copy,
-            PeerNode = record.PeerNode,
-            PeerWrites = record.PeerWrites,
-            PeerCopy = record.PeerCopy,
-        });
+        await WriteAsync(LineageRecord.Empty);
         await EndMapAsync();
         await Activity.ClearAsync();
     });
@@ -116,6 +114,31 @@ public sealed class ReplicaLineage
     internal ValueTask NoteRolledBackAsync() => ChangeAsync(() =>
         record.IsRolledBack ? default : WriteUncountedAsync(record with { IsRolledBack = true }));
 
+    /// <summary>Called on the primary when the secondary has stored the number. False if that attachment has ended.</summary>
+    internal ValueTask<bool> TryStoreSyncPointAsync(long attachment, long number) => ChangeAsync(async () =>
+    {
+        if (attachment != map.Attachment || number < record.SyncPoint)
+        {
+            return false;
+        }
+
+        await (number > record.SyncPoint ? WriteAsync(record with { SyncPoint = number, PeerSyncPoint = number }) : default);
+        return true;
+    });
+
+    /// <summary>Called on the secondary. The primary has stored the previous number. False if this is not the next one.</summary>
+    internal ValueTask<bool> TryAcceptSyncPointAsync(long number) => ChangeAsync(async () =>
+    {
+        if (number - 1 != record.SyncPoint)
+        {
+            return false;
+        }
+
+        await WriteAsync(record with { SyncPoint = number, PeerSyncPoint = number - 1 });
+        Recent.BeginPeriod();
+        return true;
+    });
+
     /// <summary>Records a clean shutdown. No write may be in flight, and both replicas must be flushed.</summary>
     public async ValueTask CloseCleanAsync()
     {
@@ -141,7 +164,7 @@ public sealed class ReplicaLineage
             SetExtents(dirty, now.AtRisk);
         }
 
-        return new(now, dirty);
+        return new(now, dirty) { RecentExtents = RecentExtents() };
     }
 
     /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
@@ -185,12 +208,15 @@ public sealed class ReplicaLineage
 
         if (term.Value > next.Term)
         {
-            GenerationId former = next.Base.IsNone ? next.Current : next.Base;
             next = next.Begin(newGeneration()).GiveUpMissingWrites() with
             {
                 Term = term.Value,
-                Base = former,
+                Base = next.MapStart,
+                BeforeRejoin = default,
                 PeerLife = "",
+
+                // The former primary's activity log names these too, unless that node is reverted to a snapshot.
+                AtRisk = [.. next.AtRisk.Union(RecentExtents()).Take(ActivityLog.Capacity).Order()],
             };
         }
         else if (next.Current.IsNone)
@@ -206,6 +232,7 @@ public sealed class ReplicaLineage
 
         await map.SyncAsync();
         await WriteAsync(isForced ? next with { ForcedTerm = term.Value, IsRolledBack = false } : next);
+        Recent.Clear();
         await Activity.ClearAsync();
     });
 
@@ -237,7 +264,8 @@ public sealed class ReplicaLineage
         await MarkDoubtfulAsync(inFlight, record.Suspects.Concat(atRisk.Skip(ActivityLog.Capacity)));
         await WriteAsync(record.Begin(newGeneration()).GiveUpMissingWrites() with
         {
-            Base = record.Base.IsNone ? record.Current : record.Base,
+            Base = record.MapStart,
+            BeforeRejoin = default,
             Attached = false,
             ServedAlone = true,
             Suspects = [],
@@ -259,19 +287,25 @@ public sealed class ReplicaLineage
                 || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
             PeerLife = peer?.Record.Life ?? "",
-            PeerWrites = peer?.Record.Writes ?? 0,
-            PeerCopy = peer?.Record.Copy ?? default,
-            AnnouncedWrites = record.Writes + 1,
+            SyncPoint = Math.Max(record.SyncPoint, peer?.Record.SyncPoint ?? 0) + 1,
+            PeerSyncPoint = peer?.Record.SyncPoint ?? 0,
             IsRolledBack = false,
         };
+        IReadOnlyList<int> suspects = record.SuspectsWith(peer);
         if (plan == AttachPlan.Rejoin)
         {
-            await WriteAsync(next);
+            if (peer is not null && record is { Base.IsNone: true, BeforeRejoin.IsNone: true })
+            {
+                // The volume record will name this generation. So it rejects any snapshot from before the restart, without a peer.
+                next = next.Begin(newGeneration()) with { BeforeRejoin = record.Current };
+            }
+
+            await WriteAsync(next with { Suspects = suspects, MayMissWrites = next.MayMissWrites || suspects.Count > next.Suspects.Count });
             return Announcement(node, peer, next.Current, isEqual: true);
         }
 
         bool isNamed = !record.Base.IsNone && plan != AttachPlan.Full;
-        GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.Current : newGeneration();
+        GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.MapStart : newGeneration();
         if (!record.Attached || !isNamed)
         {
             // Begin a generation, so that a backup from before this attach can be recognized.
@@ -289,7 +323,7 @@ public sealed class ReplicaLineage
             map.MarkAll();
         }
 
-        MarkExtents(record.Suspects);
+        MarkExtents(suspects);
         if (lostWrites)
         {
             MarkExtents(record.AtRisk);
@@ -304,7 +338,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [] });
+        await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [], BeforeRejoin = default });
         return Announcement(node, peer, from, plan == AttachPlan.Equal);
     });
 
@@ -312,8 +346,11 @@ public sealed class ReplicaLineage
     /// Notes that the secondary has stored the announcement. A copy of it without the announcement is outdated. Called before anything is
     /// copied and before any bit is cleared.
     /// </summary>
-    internal ValueTask AnnouncedToPeerAsync() =>
-        ChangeAsync(() => WriteAsync(record.WithCopy(record.PeerNode, record.Current) with { PeerWrites = record.PeerWrites + 1 }));
+    internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true) => ChangeAsync(() => WriteAsync(
+        record.WithCopy(record.PeerNode, record.Current) with
+        {
+            PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, BeforeRejoin = default,
+        }));
 
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
     internal long CurrentAttachment => map.Attachment;
@@ -341,17 +378,9 @@ public sealed class ReplicaLineage
     internal ValueTask SyncMarksAsync() => map.SyncAsync();
 
     /// <summary>Stores the primary's announcement on the secondary.</summary>
-    /// <exception cref="ReplicationException">The primary has announced a newer state before, or this copy has changed.</exception>
+    /// <exception cref="ReplicationException">This copy has changed since its report.</exception>
     internal ValueTask AcceptAnnouncementAsync(LineageAnnouncement announcement) => ChangeAsync(async () =>
     {
-        if (record.HasSeenNewer(announcement.PrimaryNode, announcement.PrimaryCopy, announcement.PrimaryWrites))
-        {
-            throw new ReplicationException(
-                ReplicationFault.Unrelated,
-                $"the state of the primary on {announcement.PrimaryNode} is at write {announcement.PrimaryWrites}, "
-                + $"but was already at {record.PeerWrites}: it was restored from an old copy");
-        }
-
         // The announcement has its own connection, so it can reach a copy that was rebuilt, restored or rebooted since its report.
         if (announcement.Reported is { } reported && reported != new ReportedState(life, record.Writes))
         {
@@ -374,14 +403,15 @@ public sealed class ReplicaLineage
             Suspects = [],
             AtRisk = [],
             PeerNode = announcement.PrimaryNode,
-            PeerWrites = announcement.PrimaryWrites,
-            PeerCopy = announcement.PrimaryCopy,
+            SyncPoint = announcement.SyncPoint,
+            PeerSyncPoint = announcement.SyncPoint,
+            BeforeRejoin = default,
             Life = life,
             HasNewLife = false,
             NeedsVerify = false,
-            AnnouncedWrites = 0,
             IsRolledBack = false,
         });
+        Recent.Clear();
         await EndMapAsync();
         await Activity.ClearAsync();
     });
@@ -413,16 +443,19 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(record.Begin(newGeneration()) with { Base = record.Base.IsNone ? record.Current : record.Base, Target = default });
+        await WriteAsync(record.Begin(newGeneration()) with { Base = record.MapStart, Target = default });
     });
 
     private LineageAnnouncement Announcement(string node, LineageReport? peer, GenerationId from, bool isEqual) =>
         new(new(record.Term), from, record.Current, isEqual, node, record.Writes)
         {
             ForcedTerm = record.ForcedTerm,
-            PrimaryCopy = record.Copy, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,
+            SyncPoint = record.SyncPoint, History = record.History, Copies = record.Copies, Losses = record.Losses, Guests = record.Guests,
             Reported = peer is null ? null : new(peer.Record.Life, peer.Record.Writes),
         };
+
+    /// <summary>A primary of an older version sends no sync points, so the list would only grow.</summary>
+    private IReadOnlyList<int> RecentExtents() => Record.SyncPoint > 0 ? Recent.Extents() : [];
 
     private void SetExtents(DirtyBitmap into, IEnumerable<int> extents)
     {
@@ -453,13 +486,13 @@ public sealed class ReplicaLineage
 
     private async ValueTask WriteAsync(LineageRecord next)
     {
-        next = next with { Writes = record.Writes + 1, Recorded = recorded, Copy = record.Copy.IsNone ? newGeneration() : record.Copy };
+        next = next with { Writes = record.Writes + 1, Recorded = recorded };
         await store.WriteAsync(next);
         Volatile.Write(ref record, next);
         Volatile.Write(ref isTracking, !next.Base.IsNone);
     }
 
-    /// <summary>Keeps <see cref="LineageRecord.Writes"/>, so that this change cannot hide a restored record.</summary>
+    /// <summary>Keeps <see cref="LineageRecord.Writes"/>, so that this change does not invalidate a report.</summary>
     private async ValueTask WriteUncountedAsync(LineageRecord next)
     {
         await store.WriteAsync(next);
@@ -503,7 +536,7 @@ public sealed class ReplicaLineage
 
 internal enum AttachPlan
 {
-    /// <summary>The record says InSync and stays so, also during a recopy. No generation begins.</summary>
+    /// <summary>The record says InSync and stays so, also during a recopy. A generation begins, but no dirty map.</summary>
     Rejoin,
 
     /// <summary>Both are known to be equal. A generation begins.</summary>

@@ -44,6 +44,14 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>The history that the secondary has stored.</summary>
     public GuestHistory Guests { get; set; }
 
+    public bool StoresSyncPoints { get; } = lineage is not null && decision.Peer is { RecentExtents: not null };
+
+    /// <summary>The last sync point that the secondary has stored.</summary>
+    public long SyncPoint { get; set; }
+
+    /// <summary>Held while a sync point is stored on both copies.</summary>
+    public SemaphoreSlim StoringSyncPoint { get; } = new(1);
+
     public long Number { get; } = lineage?.CurrentAttachment ?? 0;
 
     /// <summary>The grains to copy. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>

@@ -88,10 +88,19 @@ public sealed partial class PrimaryReplica
         if (announcement is not null && decision.Peer is not null)
         {
             await link.AnnounceAsync(announcement, token);
-            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync());
+            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync(decision.Peer.RecentExtents is not null));
         }
 
-        Attachment added = new(link, decision, local.LengthBytes, lineage) { Guests = announcement?.Guests ?? default };
+        Attachment added = new(link, decision, local.LengthBytes, lineage)
+        {
+            Guests = announcement?.Guests ?? default, SyncPoint = announcement?.SyncPoint ?? 0,
+        };
+        if (decision.Plan == AttachPlan.Rejoin && added.KnowsContent)
+        {
+            // Before the first write. From here on, a snapshot of either copy from before the restart cannot serve.
+            RequireRecorded(await records.SetContentAsync(link.PeerNode, lineage!.Record.Current.ToString(), token), link.PeerNode);
+        }
+
         if (decision.Plan == AttachPlan.Equal && serve.State == ServeState.Waiting)
         {
             // End the map before the first write. A primary that crashes with a map would not recover writes from its secondary.

@@ -60,14 +60,11 @@ public sealed partial class PrimaryReplica
         }
 
         LineageRecord own = lineage.Record;
-
-        // The secondary checks this too. But each attempt that gets that far raises the count, until the check passes.
-        // So does each restart. The secondary of this term can only know a count that this primary has announced.
-        long writes = own.AnnouncedWrites > 0 && peer.Record.Term == own.Term ? own.AnnouncedWrites : own.Writes;
-        if (!records.IsAccepted && peer.Record.HasSeenNewer(options.Node, own.Copy, writes))
+        bool isReverted = own.SyncPoint > 0 && peer.Record.HasSeenNewer(options.Node, own);
+        if (isReverted && IsWorthKeeping(peer.Record, own))
         {
-            // The secondary may lie, so this node must also have rebooted or lost its cache.
-            if (isRecordedInSync && (own.HasNewLife || options.HasRebooted))
+            // The secondary may lie, so this node must also have lost its cache. The volume record rejects a snapshot of a closed copy.
+            if (isRecordedInSync && own.HasNewLife)
             {
                 isRolledBack = true;
                 await StoreLineageAsync(lineage.NoteRolledBackAsync());
@@ -75,10 +72,12 @@ public sealed partial class PrimaryReplica
 
             throw new ReplicationException(
                 ReplicationFault.Unrelated,
-                $"the state of the primary on {options.Node} is at write {writes}, but was already at {peer.Record.PeerWrites}: "
-                + "it was restored from an old copy");
+                $"the primary on {options.Node} was restored from an old copy (sync point {own.SyncPoint} instead of "
+                + $"{peer.Record.PeerSyncPoint}), so {link.PeerNode} has writes that it lacks. "
+                + $"Force a failover to {link.PeerNode} to keep them, or request a resync of that node to discard them");
         }
 
+        IReadOnlyList<int> suspects = own.SuspectsWith(peer);
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
         bool lostWrites = peer.Record.Life != own.PeerLife;
         return found.Verdict switch
@@ -87,10 +86,11 @@ public sealed partial class PrimaryReplica
                 throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {found.Reason}"),
             LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
 
-            // The secondary was restored from an old copy. No map names the writes that it has lost.
-            _ when own.WasRestored(link.PeerNode, peer.Record) => new(AttachMode.Full, AttachPlan.Full, peer),
+            // One of the two was restored from an old copy. No map names the writes that it has lost.
+            _ when isReverted || peer.Record.IsRolledBack || own.HasSeenNewer(link.PeerNode, peer.Record) =>
+                new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
-                new(own.Suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, own.Suspects),
+                new(suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, suspects),
 
             // After a switchover. The record stays InSync, so the former primary remains a failover candidate.
             LineageVerdict.FromBitmap when isRecordedInSync && IsUnchangedSinceBase(peer) => new(AttachMode.None, AttachPlan.Equal, peer),
@@ -100,6 +100,10 @@ public sealed partial class PrimaryReplica
             _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
         };
     }
+
+    /// <summary>False if the other copy was never complete, or if a user has given up its writes in a forced failover.</summary>
+    private bool IsWorthKeeping(LineageRecord peer, LineageRecord own) =>
+        peer is not { Target.IsNone: false, HadContent: false } && peer.Term >= Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
 
     private bool IsUnchangedSinceBase(LineageReport peer) =>
         lineage is { DirtyBytes: 0, Record: { ServedAlone: false, AtRisk.Count: 0 } own }
@@ -202,7 +206,7 @@ public sealed partial class PrimaryReplica
         try
         {
             await CloseEpochAsync(secondary, secondary.Stopped);
-            if (!await EndMapAsync(secondary))
+            if (!await EndMapAsync(secondary) || !await TryOutdateSnapshotsAsync(secondary))
             {
                 return false;
             }

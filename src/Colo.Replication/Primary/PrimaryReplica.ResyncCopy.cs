@@ -233,7 +233,7 @@ public sealed partial class PrimaryReplica
                 HasFailedFlush = true;
                 Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
             }
-            else if (await local.FlushAsync() == BlockStatus.Ok)
+            else if (await local.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(attachment))
             {
                 // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
                 lineage.Copied(attachment.Number, batch);

@@ -78,10 +78,10 @@ public sealed partial class PrimaryReplica
             case ServeState.Degraded when lineage!.IsTracking:
                 await lineage.SyncMarksAsync();
                 return extents;
-            case ServeState.Replicating when quorum.Remote is { } remote:
+            case ServeState.Replicating when Attached is { } secondary:
                 // A resync may not have reached the writes that were marked during its attach.
                 await (lineage!.IsTracking ? lineage.SyncMarksAsync() : ValueTask.CompletedTask);
-                return await SettleOnBothAsync(extents, remote);
+                return await SettleOnBothAsync(extents, secondary);
             default:
                 return [];
         }
@@ -94,19 +94,12 @@ public sealed partial class PrimaryReplica
         {
             while (await timer.WaitForNextTickAsync(token))
             {
-                try
-                {
-                    await lineage!.Activity.CoolAsync(this);
-                }
-                catch (IOException)
-                {
-                    // The extents stay hot, which only lengthens the resync after a crash.
-                }
+                await IgnoreLineageFailureAsync(lineage!.Activity.CoolAsync(this).AsTask());
 
                 // Linux reports a failed writeback only to a flush, and a guest may never send one.
-                if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && quorum.Remote is { } remote)
+                if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
                 {
-                    await FlushBothAsync(remote);
+                    await IgnoreLineageFailureAsync(FlushBothAsync(secondary));
                 }
             }
         }
@@ -116,8 +109,20 @@ public sealed partial class PrimaryReplica
         }
     }
 
+    private static async Task IgnoreLineageFailureAsync(Task call)
+    {
+        try
+        {
+            await call;
+        }
+        catch (IOException)
+        {
+            // The extents stay hot, which only lengthens the resync after a crash.
+        }
+    }
+
     /// <summary>Returns the extents without a write in flight or a failed local write, after it has flushed both disks.</summary>
-    private async ValueTask<IReadOnlyCollection<int>> SettleOnBothAsync(IReadOnlyCollection<int> extents, IReplicationLink remote)
+    private async ValueTask<IReadOnlyCollection<int>> SettleOnBothAsync(IReadOnlyCollection<int> extents, Attachment secondary)
     {
         List<BlockRange> held = [];
         inFlight.CopyTo(held);
@@ -136,13 +141,15 @@ public sealed partial class PrimaryReplica
             return idle;
         }
 
-        return await FlushBothAsync(remote) && serve.State == ServeState.Replicating ? idle : [];
+        return await FlushBothAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
     }
 
-    /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
-    private async ValueTask<bool> FlushBothAsync(IReplicationLink remote)
+    /// <summary>
+    /// Ends with a sync point. If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.
+    /// </summary>
+    private async Task<bool> FlushBothAsync(Attachment secondary)
     {
-        Task<BlockStatus> there = FlushSecondaryAsync(remote);
+        Task<BlockStatus> there = FlushSecondaryAsync(secondary.Link);
         BlockStatus here = await quorum.LocalCalls.WaitAsync(local.FlushAsync());
         BlockStatus answered = await there;
         if (answered != BlockStatus.Ok)
@@ -150,7 +157,7 @@ public sealed partial class PrimaryReplica
             ForwardFailed($"a periodic flush failed on the secondary: {answered}", answered, isFlush: true);
         }
 
-        return here == BlockStatus.Ok && answered == BlockStatus.Ok;
+        return here == BlockStatus.Ok && answered == BlockStatus.Ok && await TryStoreSyncPointAsync(secondary);
     }
 
     /// <summary>

@@ -23,9 +23,6 @@ public sealed record PrimaryReplicaOptions
     /// <summary>The user has accepted this copy, so it serves although it never had the generation that the record names.</summary>
     public Func<VolumeRecord, bool> AcceptsOlderCopy { get; init; } = _ => false;
 
-    /// <summary>The replica was last open in another boot, so its machine may have been reverted to a snapshot.</summary>
-    public bool HasRebooted { get; init; }
-
     /// <summary>The file under the replica's device. After a failed flush it may return older content without an error.</summary>
     public ILocalDisk? Disk { get; init; }
 

@@ -54,8 +54,7 @@ public sealed partial class Replica
             }
 
             primary = await OpenPrimaryAsync(
-                storage, opened,
-                new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry, HasRebooted: before.BootId != boot));
+                storage, opened, new(MayHaveInFlight: !before.Clean, WaitForSecondary: !before.Promoting, isRetry));
         }
 
         log.Opened(uid, before.Spec.Term, before.Spec.Role, how);

@@ -29,6 +29,7 @@ public sealed partial class SecondaryReplica
         }
 
         BlockRange range = new(offsetBytes, source.Length);
+        lineage?.Recent.Add(range);
         if (!gate.TryEnter())
         {
             return WriteSlowAsync(target, entered: false, zeroes: false, range, source, flags);
@@ -56,6 +57,7 @@ public sealed partial class SecondaryReplica
             return new(refused == BlockStatus.Ok ? BlockStatus.NotSupported : refused);
         }
 
+        lineage?.Recent.Add(range);
         return WriteSlowAsync(target, gate.TryEnter(), zeroes: true, range, default, flags & ~RequestFlags.FastOnly);
     }
 
@@ -70,6 +72,20 @@ public sealed partial class SecondaryReplica
         return status == BlockStatus.Ok
             ? Accepts(target) ? status : BlockStatus.Shutdown
             : ForwardFailed(ReplicationError.SecondaryDisk, status, $"a flush of the secondary disk: {status}");
+    }
+
+    internal async ValueTask<BlockStatus> StoreSyncPointAsync(ReplicationTarget target, long number)
+    {
+        try
+        {
+            return !Accepts(target) ? BlockStatus.Shutdown
+                : lineage is null || !await lineage.TryAcceptSyncPointAsync(number) ? BlockStatus.InvalidArgument
+                : BlockStatus.Ok;
+        }
+        catch (IOException e)
+        {
+            return ForwardFailed(ReplicationError.SecondaryDisk, BlockStatus.IoError, $"cannot store a sync point: {e.Message}");
+        }
     }
 
     internal ValueTask<BlockStatus> GetExtentsAsync(
@@ -262,6 +278,8 @@ public sealed class ReplicationTarget : IBlockDevice
     }
 
     public ValueTask<BlockStatus> FlushAsync() => replica.FlushAsync(this);
+
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => replica.StoreSyncPointAsync(this, number);
 
     public ValueTask DisposeAsync()
     {

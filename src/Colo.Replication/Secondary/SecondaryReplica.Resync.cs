@@ -54,8 +54,7 @@ public sealed partial class SecondaryReplica
     }
 
     /// <summary>Stores the announcement that a primary sends before its first write. It is durable on return.</summary>
-    /// <exception cref="ReplicationException">The replica is not started, the term is stale, or the primary's state was rolled
-    /// back.</exception>
+    /// <exception cref="ReplicationException">The replica is not started, the term is stale, or this copy has changed.</exception>
     public async ValueTask AnnounceAsync(LineageAnnouncement announcement)
     {
         terms.Refuse(announcement.Term);

@@ -27,6 +27,7 @@ internal sealed class ArbiterClient(
     private readonly SemaphoreSlim mutex = new(1);
     private VolumeRecord? current;
     private bool uncertain;
+    private bool isAccepted;
     private volatile bool holdsOlderCopy;
 
     /// <summary>
@@ -34,9 +35,6 @@ internal sealed class ArbiterClient(
     /// promotes the other copy.
     /// </summary>
     public bool HoldsOlderCopy => holdsOlderCopy;
-
-    /// <summary>A user had accepted this copy when the term was confirmed.</summary>
-    public bool IsAccepted { get; private set; }
 
     public VolumeRecord? Current => Volatile.Read(ref current);
 
@@ -56,8 +54,8 @@ internal sealed class ArbiterClient(
                 if (await ReadAsync(token) is { } record && record.Term >= options.Term.Value)
                 {
                     bool isOlder = IsOurs(record) && lineage is { Record: var own } && !own.Knows(record.Content);
-                    IsAccepted |= IsOurs(record) && options.AcceptsOlderCopy(record);
-                    holdsOlderCopy = isOlder && !IsAccepted;
+                    isAccepted |= IsOurs(record) && options.AcceptsOlderCopy(record);
+                    holdsOlderCopy = isOlder && !isAccepted;
                     if (isOlder)
                     {
                         if (holdsOlderCopy
@@ -156,6 +154,13 @@ internal sealed class ArbiterClient(
         secondary,
         record => uncertain || record.SecondaryState != SecondaryState.InSync || record.Content != content,
         record => record with { SecondaryState = SecondaryState.InSync, Content = content },
+        token);
+
+    /// <summary>Names a newer generation of both copies. Does nothing unless the record says InSync.</summary>
+    public Task<RecordOutcome> SetContentAsync(string secondary, string content, CancellationToken token) => ChangeAsync(
+        secondary,
+        record => record.SecondaryState == SecondaryState.InSync && record.Content != content,
+        record => record with { Content = content },
         token);
 
     /// <summary>An edited record must not make an outdated copy promotable. If the update fails, the next poll retries it.</summary>

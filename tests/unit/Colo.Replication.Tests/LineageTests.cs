@@ -245,6 +245,7 @@ public sealed class LineageTests
         await using LineagePair pair = await LineagePair.RunningAsync();
         await pair.A.Primary.WriteAsync(0, 16 << 20, 0x21);
         await pair.A.Primary.FlushAsync();
+        await pair.A.Primary.TryEndWritesAsync(Timeout.InfiniteTimeSpan);
         await pair.A.Lineage.CloseCleanAsync();
         TaskCompletionSource never = new();
         pair.Link.Gate = (op, _) => op == "write" ? never.Task : Task.CompletedTask;
@@ -401,108 +402,6 @@ public sealed class LineageTests
         await Eventually.TrueAsync(() => pair.A.Primary.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
         pair.A.Primary.ServeState.ShouldBe(ServeState.Confirming);
         pair.B.Disk.Content.ShouldHold(8 << 20, 4096, 0x52);
-    }
-
-    [Fact]
-    public async Task A_primary_restored_to_before_its_last_rejoin_stays_out_however_often_it_retries()
-    {
-        await using LineagePair pair = await LineagePair.RunningAsync();
-        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
-        await pair.KillAsync(pair.A);
-        await pair.OpenPrimaryAsync(pair.A);
-        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
-        await pair.KillAsync(pair.A, withMachine: true);
-        pair.A.Store = old;
-        PrimaryReplica restored = await pair.OpenPrimaryAsync(pair.A);
-
-        for (int attempt = 0; attempt < 5; attempt++)
-        {
-            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
-        }
-
-        await Should.ThrowAsync<ReplicationException>(async () => await restored.DetachSecondaryAsync(restored.Term));
-        restored.FailoverReason.ShouldBe(PrimaryReplica.OlderCopy);
-        pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
-    }
-
-    [Fact]
-    public async Task A_primary_restored_to_before_its_last_rejoin_stays_out_however_often_it_restarts()
-    {
-        await using LineagePair pair = await LineagePair.RunningAsync();
-        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
-        await pair.KillAsync(pair.A);
-        await pair.OpenPrimaryAsync(pair.A);
-        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
-        await pair.KillAsync(pair.A, withMachine: true);
-        pair.A.Store = old;
-        for (int restart = 0; restart < 5; restart++)
-        {
-            await pair.KillAsync(pair.A);
-            await pair.OpenPrimaryAsync(pair.A);
-        }
-
-        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
-
-        // The secondary is no longer needed as a witness.
-        await pair.KillAsync(pair.A);
-        PrimaryReplica restarted = await pair.OpenPrimaryAsync(pair.A, serves: false);
-        await Eventually.TrueAsync(() => restarted.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
-        restarted.ServeState.ShouldBe(ServeState.Confirming);
-    }
-
-    [Fact]
-    public async Task A_restored_primary_gets_a_full_copy_after_a_failover_however_often_it_has_restarted()
-    {
-        await using LineagePair pair = await LineagePair.RunningAsync();
-        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
-        await pair.KillAsync(pair.A);
-        await pair.OpenPrimaryAsync(pair.A);
-        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
-        await pair.KillAsync(pair.A);
-        pair.A.Store = old;
-        await pair.A.Disk.WriteAsync(LineagePair.LengthBytes - 1, new byte[] { 0x5a });
-        for (int restart = 0; restart < 5; restart++)
-        {
-            await pair.OpenPrimaryAsync(pair.A);
-            await pair.KillAsync(pair.A);
-        }
-
-        await pair.PromoteAsync(pair.B);
-        await pair.OpenSecondaryAsync(pair.A);
-        await pair.SyncAsync(pair.B, pair.A);
-
-        pair.ShouldBeEqual();
-    }
-
-    [Fact]
-    public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
-    {
-        await using LineagePair pair = await LineagePair.RunningAsync();
-        await pair.KillAsync(pair.A);
-        await pair.KillAsync(pair.B);
-        pair.B.Store.Record = pair.B.Store.Record with { PeerWrites = 1000 };
-        await pair.OpenSecondaryAsync(pair.B, starts: false);
-        PrimaryReplica honest = await pair.OpenPrimaryAsync(pair.A);
-
-        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
-        await honest.DetachSecondaryAsync(honest.Term);
-
-        (honest.FailoverReason, honest.ServeState).ShouldBe((null, ServeState.Degraded));
-    }
-
-    [Fact]
-    public async Task A_copy_that_was_recreated_on_a_node_is_not_taken_for_an_older_state_of_the_former_one()
-    {
-        ReplicaLineage secondary = await ReplicaLineage.OpenAsync(new MemoryLineageStore(), LineagePair.LengthBytes, "life");
-        GenerationId former = GenerationId.New();
-        await secondary.AcceptAnnouncementAsync(From(former, writes: 15));
-
-        (await Should.ThrowAsync<ReplicationException>(async () => await secondary.AcceptAnnouncementAsync(From(former, writes: 13))))
-            .Message.ShouldContain("restored from an old copy");
-        await secondary.AcceptAnnouncementAsync(From(GenerationId.New(), writes: 3));
-
-        static LineageAnnouncement From(GenerationId copy, long writes) =>
-            new(new(1), GenerationId.New(), GenerationId.New(), IsEqual: false, "a", writes) { PrimaryCopy = copy };
     }
 
     [Fact]

@@ -11,6 +11,9 @@ internal static class LineageJson
     /// <summary>The longest name of a node in Kubernetes. The other names here are shorter.</summary>
     private const int MaxNameLength = 253;
 
+    /// <summary>Never reached by counting. A peer cannot make the number overflow.</summary>
+    private const long MaxSyncPoint = long.MaxValue / 2;
+
     public static byte[] Write(LineageRecord record) =>
         JsonSerializer.SerializeToUtf8Bytes(ToStored(record), LineageJsonContext.Default.StoredLineage);
 
@@ -18,10 +21,27 @@ internal static class LineageJson
     public static LineageRecord Read(ReadOnlySpan<byte> json) =>
         FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null"));
 
+    /// <summary>Omits the two lists that the peer does not need.</summary>
+    public static byte[] Write(LineageReport report) => JsonSerializer.SerializeToUtf8Bytes(
+        ToStored(report.Record) with { Suspects = [], AtRisk = [], RecentExtents = report.RecentExtents },
+        LineageJsonContext.Default.StoredLineage);
+
+    /// <summary>Reads a report without its bitmap.</summary>
+    /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
+    public static LineageReport ReadReport(ReadOnlySpan<byte> json, long diskBytes)
+    {
+        StoredLineage stored = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
+        IReadOnlyList<int> recent = stored.RecentExtents ?? [];
+        return stored.SyncPoint is >= 0 and <= MaxSyncPoint && recent.Count <= RecentWrites.MaxExtents
+            && recent.All(extent => extent >= 0 && (long)extent * ActivityLog.ExtentBytes < diskBytes)
+            ? new(FromStored(stored), Dirty: null) { RecentExtents = stored.RecentExtents }
+            : throw new JsonException($"a report needs a valid sync point and at most {RecentWrites.MaxExtents} extents of the disk");
+    }
+
     public static byte[] Write(LineageAnnouncement message) => JsonSerializer.SerializeToUtf8Bytes(
         new StoredAnnouncement(
             message.Term.Value, message.From.Value, message.To.Value, message.IsEqual, message.PrimaryNode, message.PrimaryWrites,
-            [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.PrimaryCopy.Value,
+            [.. message.History.Select(id => id.Value)], ToStored(message.Copies), message.SyncPoint,
             message.Losses.Count, message.Losses.LastUnrecovered, ToStored(message.Guests), message.ForcedTerm,
             message.Reported?.Life, message.Reported?.Writes ?? 0, message.Losses.AcceptedDisk.Value),
         LineageJsonContext.Default.StoredAnnouncement);
@@ -30,7 +50,8 @@ internal static class LineageJson
     {
         StoredAnnouncement message = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredAnnouncement)
             ?? throw new JsonException("null");
-        return message is { Term: >= 1, PrimaryNode.Length: <= MaxNameLength } && message.To != Guid.Empty
+        return message is { Term: >= 1, PrimaryNode.Length: <= MaxNameLength, SyncPoint: >= 0 and <= MaxSyncPoint }
+            && message.To != Guid.Empty
             && message.History is not { Count: > LineageRecord.MaxHistory + 1 }
             && message.Copies is not { Count: > LineageRecord.MaxCopies }
             ? new(new(message.Term), new(message.From), new(message.To), message.IsEqual, message.PrimaryNode, message.PrimaryWrites)
@@ -38,7 +59,7 @@ internal static class LineageJson
                 ForcedTerm = message.ForcedTerm,
                 History = [.. (message.History ?? []).Select(id => new GenerationId(id))],
                 Copies = FromStored(message.Copies ?? []),
-                PrimaryCopy = new(message.PrimaryCopy),
+                SyncPoint = message.SyncPoint,
                 Losses = new(message.CacheLosses, message.LastUnrecoveredLoss) { AcceptedDisk = new(message.AcceptedDisk) },
                 Guests = FromStored(message.Guests),
                 Reported = message.ReportedLife is { } life ? new(life, message.ReportedWrites) : null,
@@ -91,7 +112,7 @@ internal static class LineageJson
         AcceptedDisk = lineage.Losses.AcceptedDisk.Value,
         Guests = ToStored(lineage.Guests),
         HadContent = lineage.HadContent,
-        AnnouncedWrites = lineage.AnnouncedWrites,
+        SyncPoint = lineage.SyncPoint,
         IsRolledBack = lineage.IsRolledBack,
         NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
@@ -100,9 +121,8 @@ internal static class LineageJson
         Life = lineage.Life,
         PeerNode = lineage.PeerNode,
         PeerLife = lineage.PeerLife,
-        PeerWrites = lineage.PeerWrites,
-        PeerCopy = lineage.PeerCopy.Value,
-        Copy = lineage.Copy.Value,
+        PeerSyncPoint = lineage.PeerSyncPoint,
+        BeforeRejoin = lineage.BeforeRejoin.Value,
         Writes = lineage.Writes,
     };
 
@@ -125,7 +145,7 @@ internal static class LineageJson
             Losses = new(lineage.CacheLosses, lineage.LastUnrecoveredLoss) { AcceptedDisk = new(lineage.AcceptedDisk) },
             Guests = FromStored(lineage.Guests),
             HadContent = lineage.HadContent,
-            AnnouncedWrites = lineage.AnnouncedWrites,
+            SyncPoint = lineage.SyncPoint,
             IsRolledBack = lineage.IsRolledBack,
             NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
@@ -134,9 +154,8 @@ internal static class LineageJson
             Life = lineage.Life,
             PeerNode = lineage.PeerNode,
             PeerLife = lineage.PeerLife,
-            PeerWrites = lineage.PeerWrites,
-            PeerCopy = new(lineage.PeerCopy),
-            Copy = new(lineage.Copy),
+            PeerSyncPoint = lineage.PeerSyncPoint,
+            BeforeRejoin = new(lineage.BeforeRejoin),
             Writes = lineage.Writes,
         }
         : throw new JsonException($"version {lineage.Version} with {lineage.History?.Count ?? 0} generations, or a field is missing");
@@ -188,8 +207,7 @@ internal sealed record StoredLineage
 
     public bool HadContent { get; init; }
 
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public long AnnouncedWrites { get; init; }
+    public long SyncPoint { get; init; }
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsRolledBack { get; init; }
@@ -207,11 +225,14 @@ internal sealed record StoredLineage
 
     public string PeerLife { get; init; } = "";
 
-    public long PeerWrites { get; init; }
+    public long PeerSyncPoint { get; init; }
 
-    public Guid PeerCopy { get; init; }
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public Guid BeforeRejoin { get; init; }
 
-    public Guid Copy { get; init; }
+    /// <summary>Only in a report.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<int>? RecentExtents { get; init; }
 
     public long Writes { get; init; }
 }
@@ -220,7 +241,7 @@ internal sealed record StoredCopy(string Node, Guid Content);
 
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,
-    IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, Guid PrimaryCopy = default,
+    IReadOnlyList<Guid>? History = null, IReadOnlyList<StoredCopy>? Copies = null, long SyncPoint = 0,
     long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
     string? ReportedLife = null, long ReportedWrites = 0, Guid AcceptedDisk = default);
 

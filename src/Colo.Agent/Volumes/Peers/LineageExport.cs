@@ -42,11 +42,13 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
         Require(await device.ReadAsync(0, text.AsMemory()), "reading the secondary's lineage");
         try
         {
-            LineageRecord record = LineageJson.Read(TextOf(text));
-            long sequence = BinaryPrimitives.ReadInt64LittleEndian(text.AsSpan(SequenceAt));
+            LineageReport report = LineageJson.ReadReport(TextOf(text), diskBytes) with
+            {
+                CheckpointSequence = BinaryPrimitives.ReadInt64LittleEndian(text.AsSpan(SequenceAt)),
+            };
             if (BinaryPrimitives.ReadInt32LittleEndian(text.AsSpan(4)) == 0)
             {
-                return new(record, null) { CheckpointSequence = sequence };
+                return report;
             }
 
             DirtyBitmap dirty = new(diskBytes, GrainBytes);
@@ -58,7 +60,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
                 dirty.UnionWith(at, piece.Span);
             }
 
-            return new(record, dirty) { CheckpointSequence = sequence };
+            return report with { Dirty = dirty };
         }
         catch (JsonException e)
         {
@@ -163,8 +165,7 @@ internal sealed class LineageExport(SecondaryReplica replica, long diskBytes, Ac
 
     private static byte[] Compose(LineageReport? report)
     {
-        // The peer does not need these two lists, and they can grow with the size of the disk.
-        byte[] json = LineageJson.Write((report?.Record ?? LineageRecord.Empty) with { Suspects = [], AtRisk = [] });
+        byte[] json = LineageJson.Write(report ?? new(LineageRecord.Empty, Dirty: null));
         byte[] text = new byte[TextBytes];
         BinaryPrimitives.WriteInt32LittleEndian(text, json.Length);
         BinaryPrimitives.WriteInt32LittleEndian(text.AsSpan(4), report?.Dirty is null ? 0 : 1);

@@ -89,6 +89,8 @@ public sealed class NbdReplicationLink : ForwardingBlockDevice, ISecondaryConnec
     public ValueTask<BlockStatus> CheckpointAsync(long epoch) =>
         qmp is null ? device.CheckpointAsync(epoch) : CheckpointByQmpAsync();
 
+    public ValueTask<BlockStatus> StoreSyncPointAsync(long number) => device.StoreSyncPointAsync(number);
+
     public async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
         if (connectWithSuffix is null || lineage is not null || hasNoLineage)

@@ -55,6 +55,7 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 Description = NbdReplicationLink.DescribeGeneration(secondary.State.Generation),
                 Access = access,
                 Checkpoint = sequence => target.CheckpointAsync(sequence),
+                SyncPoint = target.StoreSyncPointAsync,
                 Connected = _ => secondary.Connected(),
                 Disconnected = _ => secondary.Disconnected(),
             };

@@ -96,7 +96,6 @@ public sealed class PrimaryRole
                 Disk = storage.File,
                 HasUnreportedLoss = metadata.Current.HasUnreportedLoss,
                 ForgetLossAsync = () => metadata.TryUpdateAsync(known => known with { HasUnreportedLoss = false }),
-                HasRebooted = start.HasRebooted,
                 MayReopen = !start.IsRetry,
                 ArbiterRetryLast = limits.RetryInterval,
                 ResyncSettings = spec.Settings.Resync,
@@ -285,11 +284,12 @@ public sealed class PrimaryRole
             await TryLastCheckpointAsync(drain);
         }
 
+        bool mayClearLog = drained && flushed && await replica.TryEndWritesAsync(drain);
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();
         await storage.DisposeAsync();
         closing.Dispose();
-        return drained && flushed && HasAllContent;
+        return mayClearLog && HasAllContent;
     }
 
     /// <summary>An interrupted switchover may end as a failover to the last checkpoint. That one must contain every write.</summary>
@@ -492,4 +492,4 @@ public sealed class PrimaryRole
 }
 
 /// <summary>MayHaveInFlight: after a crash, the last writes may be on one copy only. IsRetry: the primary requested the reopen.</summary>
-public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false, bool HasRebooted = false);
+public sealed record PrimaryStart(bool MayHaveInFlight, bool WaitForSecondary, bool IsRetry = false);

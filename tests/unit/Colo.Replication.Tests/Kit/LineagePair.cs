@@ -149,7 +149,8 @@ public sealed class LineagePair : IAsyncDisposable
 
     public async Task CloseAsync(Node node)
     {
-        bool isClean = node.Primary is not { HasAllContent: false };
+        bool isClean = node.Primary is not { HasAllContent: false }
+            && (node.Primary is null || await node.Primary.TryEndWritesAsync(Timeout.InfiniteTimeSpan));
         await EndAsync(node);
         await (isClean ? node.Lineage.CloseCleanAsync() : ValueTask.CompletedTask);
         node.Lineage = null!;

@@ -1,0 +1,230 @@
+using Colo.Blocks;
+using Colo.Contracts;
+using Colo.Replication.Tests.Kit;
+using Colo.Testing;
+using Microsoft.Extensions.Time.Testing;
+
+namespace Colo.Replication.Tests;
+
+/// <summary>A node is reverted to a snapshot. It lacks one flushed write, to an extent that was not in use at the snapshot.</summary>
+public sealed class SnapshotTests
+{
+    private const int Offset = 40 << 20;
+    private const byte Newer = 0x5a;
+
+    [Fact]
+    public async Task A_primary_reverted_to_before_its_last_start_does_not_serve_even_without_its_secondary()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        Snapshot old = new(pair.A);
+        await RejoinAsync(pair);
+        await WriteAsync(pair);
+        await old.RevertAsync(pair, hasNewLife: false);
+
+        PrimaryReplica reverted = await pair.OpenPrimaryAsync(pair.A, serves: false);
+
+        await Eventually.TrueAsync(() => reverted.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
+        reverted.ServeState.ShouldBe(ServeState.Confirming);
+    }
+
+    [Fact]
+    public async Task The_record_rejects_a_secondary_that_was_reverted_to_before_the_last_start_of_the_primary()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        LineageRecord old = pair.B.Store.Record;
+
+        await RejoinAsync(pair);
+
+        (old.Knows(pair.Arbiter.Record.Content), pair.B.Store.Record.Knows(pair.Arbiter.Record.Content)).ShouldBe((false, true));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_interrupted_rejoin_costs_no_full_copy(bool degrades)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        for (int i = 0; i <= LineageRecord.MaxHistory; i++)
+        {
+            await pair.CloseAsync(pair.A);
+            await pair.OpenPrimaryAsync(pair.A);
+            await Should.ThrowAsync<IOException>(
+                () => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin, link => link.Gate = (_, _) => throw new IOException()));
+        }
+
+        await (degrades ? pair.A.Primary.DetachSecondaryAsync(pair.A.Primary.Term) : default);
+
+        (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(0);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(5)]
+    public async Task A_primary_reverted_to_an_older_sync_point_stays_out_however_often_it_restarts_and_retries(int times)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        Snapshot old = new(pair.A);
+        await WriteAsync(pair);
+        await pair.CloseAsync(pair.A);
+        await old.RevertAsync(pair);
+        await RestartAsync(pair, times);
+        PrimaryReplica reverted = await pair.OpenPrimaryAsync(pair.A);
+
+        for (int attempt = 0; attempt <= times; attempt++)
+        {
+            await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
+        }
+
+        await Should.ThrowAsync<ReplicationException>(async () => await reverted.DetachSecondaryAsync(reverted.Term));
+        pair.Arbiter.Record.SecondaryState.ShouldBe(SecondaryState.InSync);
+
+        // The secondary is no longer needed as a witness, and a lost map changes nothing.
+        await pair.A.Lineage.ForgetAsync();
+        await pair.KillAsync(pair.A);
+        PrimaryReplica restarted = await pair.OpenPrimaryAsync(pair.A, serves: false);
+        await Eventually.TrueAsync(() => restarted.FailoverReason == PrimaryReplica.OlderCopy, "it says why");
+    }
+
+    [Fact]
+    public async Task A_primary_reverted_to_its_current_sync_point_fetches_the_writes_from_its_secondary()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        Snapshot old = new(pair.A);
+        await WriteAsync(pair);
+        await old.RevertAsync(pair);
+
+        await RejoinAsync(pair);
+
+        (await pair.A.Primary.ResyncCompletion).ShouldBeTrue();
+        ShouldHaveTheWrite(pair);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_reverted_primary_gets_its_lost_writes_after_a_failover(bool wasClosed)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        Snapshot old = new(pair.A);
+        await WriteAsync(pair);
+        await (wasClosed ? pair.CloseAsync(pair.A) : Task.CompletedTask);
+        await old.RevertAsync(pair);
+        await RestartAsync(pair, times: 5);
+        await pair.PromoteAsync(pair.B);
+        await pair.OpenSecondaryAsync(pair.A);
+
+        await pair.SyncAsync(pair.B, pair.A);
+
+        ShouldHaveTheWrite(pair);
+    }
+
+    [Fact]
+    public async Task A_reverted_secondary_gets_writes_that_have_left_the_activity_log()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => (p.Time, p.PeerTimeout) = (time, TimeSpan.FromDays(1)));
+        Snapshot old = new(pair.B);
+        await WriteAsync(pair);
+        await Eventually.TrueAsync(
+            () =>
+            {
+                time.Advance(TimeSpan.FromSeconds(1));
+                return pair.A.Lineage.Activity.Count == 0;
+            },
+            "the extent has left the log");
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await old.RevertAsync(pair);
+        await pair.OpenSecondaryAsync(pair.B);
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        ShouldHaveTheWrite(pair);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_reverted_secondary_that_took_over_overwrites_the_newer_copy_only_after_a_forced_failover(bool forced)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        Snapshot old = new(pair.B);
+        await WriteAsync(pair);
+        await pair.CloseAsync(pair.A);
+        await old.RevertAsync(pair);
+        await pair.OpenSecondaryAsync(pair.B, starts: false);
+        PrimaryReplica reverted = await pair.PromoteAsync(pair.B, forced: forced);
+        await reverted.DetachSecondaryAsync(reverted.Term);
+        await pair.OpenSecondaryAsync(pair.A);
+
+        if (forced)
+        {
+            await pair.SyncAsync(pair.B, pair.A);
+            pair.ShouldBeEqual();
+        }
+        else
+        {
+            (await Should.ThrowAsync<ReplicationException>(() => pair.SyncAsync(pair.B, pair.A))).Message.ShouldContain("failover to a");
+            pair.A.Disk.Content.ShouldHold(Offset, 4096, Newer);
+        }
+    }
+
+    [Fact]
+    public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.KillAsync(pair.A);
+        await pair.KillAsync(pair.B);
+        pair.B.Store.Record = pair.B.Store.Record with { PeerSyncPoint = 1000 };
+        await pair.OpenSecondaryAsync(pair.B, starts: false);
+        PrimaryReplica honest = await pair.OpenPrimaryAsync(pair.A);
+
+        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
+        await honest.DetachSecondaryAsync(honest.Term);
+
+        (honest.FailoverReason, honest.ServeState).ShouldBe((null, ServeState.Degraded));
+    }
+
+    private static async Task WriteAsync(LineagePair pair)
+    {
+        await pair.A.Primary.WriteAsync(Offset, 4096, Newer);
+        (await pair.A.Primary.FlushAsync()).ShouldBe(BlockStatus.Ok);
+    }
+
+    private static async Task RejoinAsync(LineagePair pair)
+    {
+        await pair.OpenPrimaryAsync(pair.A);
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+    }
+
+    private static async Task RestartAsync(LineagePair pair, int times)
+    {
+        for (int restart = 0; restart < times; restart++)
+        {
+            await pair.OpenPrimaryAsync(pair.A);
+            await pair.KillAsync(pair.A);
+        }
+    }
+
+    private static void ShouldHaveTheWrite(LineagePair pair)
+    {
+        pair.A.Disk.Content.ShouldHold(Offset, 4096, Newer);
+        pair.ShouldBeEqual();
+    }
+
+    private sealed class Snapshot(LineagePair.Node node)
+    {
+        private readonly MemoryLineageStore store = node.Store.AfterPowerLoss();
+        private readonly byte[] disk = [.. node.Disk.Content];
+
+        /// <param name="hasNewLife">False for a snapshot of a closed copy.</param>
+        public async Task RevertAsync(LineagePair pair, bool hasNewLife = true)
+        {
+            await pair.KillAsync(node, withMachine: hasNewLife);
+            node.Store = store;
+            disk.CopyTo(node.Disk.Content);
+        }
+    }
+}
