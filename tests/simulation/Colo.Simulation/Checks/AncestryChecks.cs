@@ -39,9 +39,9 @@ internal sealed class AncestryChecks(SimWorld world)
         }
 
         GenerationId from = announcement.IsEqual ? announcement.To : announcement.From;
-        if (announcement.IsEqual && target.Generations.Contains(files.Record.Base))
+        if (announcement.IsEqual && target.Generations.Overlaps([files.Record.Base, files.Record.BeforeRejoin]))
         {
-            // After a switchover. CheckMap compares the disks.
+            // After a switchover or a restart. CheckMap compares the disks.
             target.Generations.UnionWith(source.Generations);
         }
 
