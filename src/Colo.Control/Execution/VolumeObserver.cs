@@ -79,6 +79,14 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             observed.AddRange((await LookAsync(unheard, poll, token)).Select(RejectImplausible));
             RememberRevisions(observed);
         }
+        else if (unheard.Length > 0 && current is not null && !IsRecordConfirmed
+            && !observed.Any(s => s.Node == current.Primary && s.Volume is not null))
+        {
+            // The record may be from before the secondary was replaced. Then only the primary and the new secondary know a newer one.
+            observed.AddRange((await LookAsync(unheard, poll, token)).Select(RejectImplausible)
+                .Where(s => s.Volume is { } volume && volume.RecordId == current.RecordId && volume.RecordRevision > current.Revision));
+            RememberRevisions(observed);
+        }
 
         ObservedReplica[] replicas = [.. observed.Select(s => ToReplica(s, pool))];
         IsRecordConfirmed |= current is not null && current == NewestRecord

@@ -111,7 +111,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     {
         if (secondary is not { Answers: true } || secondary.PoolFailingFor is not null)
         {
-            return VolumeState.SecondaryLost;
+            // A failed commit matters more, because the guest's flushes fail.
+            return primary.State == ReplicaState.FailoverFailed ? VolumeState.Committing : VolumeState.SecondaryLost;
         }
 
         // Reopen a faulted replica, because the fault may be transient.

@@ -75,7 +75,7 @@ public enum NbdCommand : ushort
     /// </summary>
     ColoCheckpoint = 0xC010,
 
-    /// <summary>Stores the number in the offset field. The length is 0. Not in the NBD specification. Only a secondary accepts it.</summary>
+    /// <summary>Stores the number in the offset field. The length is 0. This command is not in the NBD specification.</summary>
     ColoSyncPoint = 0xC011,
 }
 

@@ -27,6 +27,12 @@ public static class LineageComparison
             return new(LineageVerdict.Full, "the secondary is new");
         }
 
+        if (!secondary.BeforeRejoin.IsNone && !IsKnown(primary, secondary.Current))
+        {
+            // A former primary whose last rejoin was interrupted. It has written nothing since.
+            secondary = secondary with { Current = secondary.BeforeRejoin };
+        }
+
         // A secondary that has erased its generation is at least as new as its previous one.
         GenerationId latest = secondary.Current.IsNone ? secondary.History[0] : secondary.Current;
         if (latest != primary.Current && HasHeld(secondary, primary.Current))
@@ -41,6 +47,16 @@ public static class LineageComparison
             return IsKnown(primary, latest)
                 ? new(LineageVerdict.Full, $"the secondary had generation {latest}, and was then written without tracking")
                 : Unknown(primary, secondary);
+        }
+
+        if (HasOwnWrites(primary, secondary) && secondary.Term >= Math.Max(forcedTerm.Value, primary.ForcedTerm))
+        {
+            // An ordinary failover never supersedes such writes. So the record that allowed this one was restored or edited.
+            return Unrelated(
+                $"it {(secondary.ServedAlone ? "served alone" : "was in use")} under term {secondary.Term} "
+                + "and may have acknowledged writes that this primary lacks, and no forced failover discarded them. "
+                + "Nothing on it is overwritten. Request a resync of that node to discard its writes, "
+                + "or force a failover to it to keep them");
         }
 
         if (!secondary.Target.IsNone && !IsKnown(primary, secondary.Target))
@@ -62,17 +78,6 @@ public static class LineageComparison
             return new(LineageVerdict.FromBitmap, $"the primary has tracked all changes since generation {secondary.Current}");
         }
 
-        if (secondary.ServedAlone && secondary.Term >= Math.Max(forcedTerm.Value, primary.ForcedTerm)
-            && !IsKnown(primary, secondary.Current))
-        {
-            // An ordinary failover never supersedes a degraded primary. So the record that allowed this one was restored or edited.
-            return Unrelated(
-                $"it served alone under term {secondary.Term} and may have acknowledged writes that this primary lacks, "
-                + "and no forced failover discarded them. "
-                + "Nothing on it is overwritten. Request a resync of that node to discard its writes, "
-                + "or force a failover to it to keep them");
-        }
-
         if (IsSinceBase(primary, secondary.Base))
         {
             return secondary.Term < primary.Term
@@ -85,6 +90,11 @@ public static class LineageComparison
             : IsRelated(primary, secondary) ? Older(primary, secondary, "changes since their common generation were not tracked")
             : Unknown(primary, secondary);
     }
+
+    /// <summary>True if the secondary has served degraded, or with another copy, under a generation that the primary never had.</summary>
+    private static bool HasOwnWrites(LineageRecord primary, LineageRecord secondary) =>
+        !IsKnown(primary, secondary.Current) && IsRelated(primary, secondary)
+        && (secondary.ServedAlone || (secondary.Copies is [var latest, ..] && !IsKnown(primary, latest.Content)));
 
     private static LineageDecision Older(LineageRecord primary, LineageRecord secondary, string why) => secondary.Term < primary.Term
         || IsKnown(primary, secondary.Current) || IsKnown(primary, secondary.Target)

@@ -62,6 +62,9 @@ public sealed record LineageRecord
     /// <summary>During a resync: the disk held a complete copy before. False if the copy is new.</summary>
     public bool HadContent { get; init; }
 
+    /// <summary>During a resync: the generation of that complete copy. A full resync renames it, and no third copy knows that.</summary>
+    public GenerationId BeforeResync { get; init; }
+
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
@@ -103,6 +106,8 @@ public sealed record LineageRecord
         || (!IsRolledBack
             && History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent));
 
+    internal bool WasNeverComplete => this is { Current.IsNone: true, History.Count: 0 } or { Target.IsNone: false, HadContent: false };
+
     /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
     internal GenerationId MapStart => !Base.IsNone ? Base : !BeforeRejoin.IsNone ? BeforeRejoin : Current;
 
@@ -128,7 +133,7 @@ public sealed record LineageRecord
     internal LineageRecord BeginMapAt(GenerationId name)
     {
         LineageRecord next = this with { Base = name };
-        return next with { History = next.Bounded([name, .. History]) };
+        return History.Contains(name) ? next : next with { History = next.Bounded([name, .. History]) };
     }
 
     internal LineageRecord WithHistoryOf(LineageAnnouncement announcement)
@@ -170,6 +175,8 @@ public sealed record LineageReport(LineageRecord Record, Colo.Blocks.DirtyBitmap
 
     /// <summary>See <see cref="RecentWrites"/>. Null for an older agent, which stores no sync points.</summary>
     public IReadOnlyList<int>? RecentExtents { get; init; }
+
+    internal bool StoresSyncPoints => RecentExtents is not null;
 }
 
 /// <summary>

@@ -208,15 +208,16 @@ public sealed class ReplicaLineage
 
         if (term.Value > next.Term)
         {
+            // The former primary's activity log names the recent writes too, unless that node is reverted to a snapshot.
+            int[] atRisk = [.. next.AtRisk.Union(RecentExtents())];
+            MarkExtents(next.MapStart.IsNone ? [] : atRisk.Skip(ActivityLog.Capacity));
             next = next.Begin(newGeneration()).GiveUpMissingWrites() with
             {
                 Term = term.Value,
                 Base = next.MapStart,
                 BeforeRejoin = default,
                 PeerLife = "",
-
-                // The former primary's activity log names these too, unless that node is reverted to a snapshot.
-                AtRisk = [.. next.AtRisk.Union(RecentExtents()).Take(ActivityLog.Capacity).Order()],
+                AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
             };
         }
         else if (next.Current.IsNone)
@@ -394,6 +395,7 @@ public sealed class ReplicaLineage
             Term = announcement.Term.Value,
             Target = announcement.IsEqual ? default : announcement.To,
             HadContent = record.HadContent || record is { Current.IsNone: false, Target.IsNone: true },
+            BeforeResync = record.Target.IsNone ? record.Current : record.BeforeResync,
             Base = default,
             Attached = false,
             ServedAlone = false,

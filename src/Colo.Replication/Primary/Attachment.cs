@@ -44,10 +44,13 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
     /// <summary>The history that the secondary has stored.</summary>
     public GuestHistory Guests { get; set; }
 
-    public bool StoresSyncPoints { get; } = lineage is not null && decision.Peer is { RecentExtents: not null };
+    public bool StoresSyncPoints { get; } = lineage is not null && decision.Peer is { StoresSyncPoints: true };
 
     /// <summary>The last sync point that the secondary has stored.</summary>
     public long SyncPoint { get; set; }
+
+    /// <summary>The number of sync points in a row that the primary could not store in its own lineage.</summary>
+    public int UnstoredSyncPoints { get; set; }
 
     /// <summary>Held while a sync point is stored on both copies.</summary>
     public SemaphoreSlim StoringSyncPoint { get; } = new(1);

@@ -88,7 +88,7 @@ public sealed partial class PrimaryReplica
         if (announcement is not null && decision.Peer is not null)
         {
             await link.AnnounceAsync(announcement, token);
-            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync(decision.Peer.RecentExtents is not null));
+            await StoreLineageAsync(lineage!.AnnouncedToPeerAsync(decision.Peer.StoresSyncPoints));
         }
 
         Attachment added = new(link, decision, local.LengthBytes, lineage)

@@ -154,7 +154,9 @@ public sealed partial class PrimaryReplica
     /// <param name="from">The wait ends in any other state.</param>
     private async Task WaitForTakeoverAsync(ServeState from)
     {
-        if (!MayMissWrites || !IsRecordedInSync || serve.State != from)
+        // Only the secondary can tell a power loss from a revert to a snapshot.
+        bool mayBeReverted = from == ServeState.Waiting && lineage is { Record: { HasNewLife: true, Attached: true } };
+        if (!(MayMissWrites || mayBeReverted) || !IsRecordedInSync || serve.State != from)
         {
             return;
         }

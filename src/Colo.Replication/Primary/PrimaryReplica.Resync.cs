@@ -77,6 +77,7 @@ public sealed partial class PrimaryReplica
                 + $"Force a failover to {link.PeerNode} to keep them, or request a resync of that node to discard them");
         }
 
+        bool isPeerReverted = peer.Record.IsRolledBack || (peer.StoresSyncPoints && own.HasSeenNewer(link.PeerNode, peer.Record));
         IReadOnlyList<int> suspects = own.SuspectsWith(peer);
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
         bool lostWrites = peer.Record.Life != own.PeerLife;
@@ -87,8 +88,7 @@ public sealed partial class PrimaryReplica
             LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
 
             // One of the two was restored from an old copy. No map names the writes that it has lost.
-            _ when isReverted || peer.Record.IsRolledBack || own.HasSeenNewer(link.PeerNode, peer.Record) =>
-                new(AttachMode.Full, AttachPlan.Full, peer),
+            _ when isReverted || isPeerReverted => new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, suspects),
 
@@ -103,7 +103,7 @@ public sealed partial class PrimaryReplica
 
     /// <summary>False if the other copy was never complete, or if a user has given up its writes in a forced failover.</summary>
     private bool IsWorthKeeping(LineageRecord peer, LineageRecord own) =>
-        peer is not { Target.IsNone: false, HadContent: false } && peer.Term >= Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
+        !peer.WasNeverComplete && peer.Term >= Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
 
     private bool IsUnchangedSinceBase(LineageReport peer) =>
         lineage is { DirtyBytes: 0, Record: { ServedAlone: false, AtRisk.Count: 0 } own }
@@ -206,8 +206,14 @@ public sealed partial class PrimaryReplica
         try
         {
             await CloseEpochAsync(secondary, secondary.Stopped);
-            if (!await EndMapAsync(secondary) || !await TryOutdateSnapshotsAsync(secondary))
+            if (!await EndMapAsync(secondary))
             {
+                return false;
+            }
+
+            if (!await TryOutdateSnapshotsAsync(secondary))
+            {
+                SyncPointFailed(secondary, BlockStatus.IoError);
                 return false;
             }
 

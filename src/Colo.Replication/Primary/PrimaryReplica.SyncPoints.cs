@@ -6,7 +6,12 @@ namespace Colo.Replication;
 // lacks only ranges that the primary still knows, even if it was reverted to a snapshot. See RECOVERY.md, "Sync points".
 public sealed partial class PrimaryReplica
 {
-    /// <summary>Prepares a clean close, which clears the activity log. Call it after the last flush. False if the log must be kept.</summary>
+    /// <summary>One failure may pass. After these, the other copy should take over, because the guest waits once the log is full.</summary>
+    private const int MaxUnstoredSyncPoints = 3;
+
+    private bool CannotStoreSyncPoints => IsRecordedInSync && Attached is { UnstoredSyncPoints: >= MaxUnstoredSyncPoints };
+
+    /// <summary>Prepares a clean close, which clears the activity log. Call it after the last flush. False keeps the log.</summary>
     internal async Task<bool> TryEndWritesAsync(TimeSpan limit)
     {
         if (Attached is not { } secondary)
@@ -14,7 +19,7 @@ public sealed partial class PrimaryReplica
             return serve.State == ServeState.Degraded;
         }
 
-        Task<bool> stored = StoreAsync();
+        Task<bool> stored = TryOutdateSnapshotsAsync(secondary);
         tasks.Own(stored);
         try
         {
@@ -24,26 +29,13 @@ public sealed partial class PrimaryReplica
         {
             return false;
         }
-
-        async Task<bool> StoreAsync()
-        {
-            try
-            {
-                return await TryOutdateSnapshotsAsync(secondary);
-            }
-            catch (IOException)
-            {
-                return false;
-            }
-        }
     }
 
     /// <summary>The second sync point proves to the secondary that the primary has stored the first.</summary>
     private async Task<bool> TryOutdateSnapshotsAsync(Attachment secondary) =>
         await TryStoreSyncPointAsync(secondary) && await TryStoreSyncPointAsync(secondary);
 
-    /// <summary>Call it after a flush of both disks. Returns false if the secondary is lost.</summary>
-    /// <exception cref="IOException">This copy's lineage cannot be written.</exception>
+    /// <summary>Call it after a flush of both disks. Returns false unless both copies have stored it.</summary>
     private async Task<bool> TryStoreSyncPointAsync(Attachment secondary)
     {
         if (!secondary.StoresSyncPoints)
@@ -55,9 +47,17 @@ public sealed partial class PrimaryReplica
         try
         {
             // The next number claims that this copy has the previous one. This call writes only if the last one failed.
-            return await lineage!.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
+            bool isStored = await lineage!.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
                 && await TrySendSyncPointAsync(secondary)
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
+            secondary.UnstoredSyncPoints = 0;
+            return isStored;
+        }
+        catch (IOException e)
+        {
+            errors.Report(ReplicationError.PrimaryDisk, BlockStatus.IoError, $"a sync point cannot be stored: {e.Message}");
+            secondary.UnstoredSyncPoints = Math.Min(secondary.UnstoredSyncPoints + 1, MaxUnstoredSyncPoints);
+            return false;
         }
         finally
         {
@@ -67,25 +67,33 @@ public sealed partial class PrimaryReplica
 
     private async Task<bool> TrySendSyncPointAsync(Attachment secondary)
     {
+        // The secondary needs a sync, so it may take longer than for a write.
+        TimeSpan limit = options.PeerTimeout > DiskTimeout ? options.PeerTimeout : DiskTimeout;
         BlockStatus status;
         try
         {
-            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1).AsTask().WaitAsync(DiskTimeout, time);
+            status = await secondary.Link.StoreSyncPointAsync(secondary.SyncPoint + 1).AsTask().WaitAsync(limit, time);
         }
         catch (TimeoutException)
         {
             status = BlockStatus.Shutdown;
         }
 
-        if (status == BlockStatus.Ok)
+        if (status != BlockStatus.Ok)
         {
-            secondary.SyncPoint++;
-        }
-        else if (ReferenceEquals(Attached, secondary))
-        {
-            ForwardFailed($"the secondary has not stored a sync point: {status}", status);
+            SyncPointFailed(secondary, status);
+            return false;
         }
 
-        return status == BlockStatus.Ok;
+        secondary.SyncPoint++;
+        return true;
+    }
+
+    private void SyncPointFailed(Attachment secondary, BlockStatus status)
+    {
+        if (ReferenceEquals(Attached, secondary))
+        {
+            ForwardFailed($"a sync point was not stored: {status}", status);
+        }
     }
 }

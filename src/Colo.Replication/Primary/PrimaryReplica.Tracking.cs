@@ -94,30 +94,25 @@ public sealed partial class PrimaryReplica
         {
             while (await timer.WaitForNextTickAsync(token))
             {
-                await IgnoreLineageFailureAsync(lineage!.Activity.CoolAsync(this).AsTask());
+                try
+                {
+                    await lineage!.Activity.CoolAsync(this);
+                }
+                catch (IOException)
+                {
+                    // The extents stay hot, which only lengthens the resync after a crash.
+                }
 
                 // Linux reports a failed writeback only to a flush, and a guest may never send one.
-                if (lineage.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
+                if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
                 {
-                    await IgnoreLineageFailureAsync(FlushBothAsync(secondary));
+                    await FlushBothAsync(secondary);
                 }
             }
         }
         catch (OperationCanceledException)
         {
             // Disposed.
-        }
-    }
-
-    private static async Task IgnoreLineageFailureAsync(Task call)
-    {
-        try
-        {
-            await call;
-        }
-        catch (IOException)
-        {
-            // The extents stay hot, which only lengthens the resync after a crash.
         }
     }
 

@@ -113,7 +113,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         records.HoldsOlderCopy || isRolledBack ? OlderCopy
         : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
         : IsDiskHung ? DiskHung
-        : CannotStoreGuests ? "its lineage cannot be written"
+        : CannotStoreGuests || CannotStoreSyncPoints ? "its lineage cannot be written"
         : null;
 
     public long? BytesOutOfSync => lineage is { IsTracking: true } tracked ? tracked.DirtyBytes : null;

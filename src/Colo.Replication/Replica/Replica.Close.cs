@@ -36,12 +36,10 @@ public sealed partial class Replica
                 VolumeRecord? record = await DeletionCheck.RequireAsync(
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
 
-                // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
+                // The volume still exists, and this copy may be the only one with some writes, for example after a forced failover.
                 string? reason = record is null ? null
                     : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
-                    : lineage is { Record.ServedAlone: true }
-                        ? "it served alone, and may be the only copy that has some acknowledged writes"
-                    : fault;
+                    : fault ?? (lineage is { Record.WasNeverComplete: true } ? null : "the volume no longer uses this node");
                 if (reason is not null)
                 {
                     await SetAsideAsync(reason);

@@ -89,7 +89,10 @@ public sealed partial class Replica
 
         // During a resync, the history already describes the future content.
         bool isFilling = !record.Target.IsNone;
-        status.Content = record.Current.IsNone || (isFilling && !status.HoldsOlder) ? "" : record.Current.ToString();
-        status.FormerContents.AddRange(isFilling ? [] : record.History.Select(h => h.ToString()));
+        GenerationId content = record.BeforeRejoin.IsNone ? record.Current : record.BeforeRejoin;
+        status.Content = content.IsNone || (isFilling && !status.HoldsOlder) ? "" : content.ToString();
+        IReadOnlyList<GenerationId> former =
+            !isFilling ? record.History : status.HoldsOlder && !record.BeforeResync.IsNone ? [record.BeforeResync] : [];
+        status.FormerContents.AddRange(former.Select(id => id.ToString()));
     }
 }

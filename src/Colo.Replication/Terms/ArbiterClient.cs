@@ -94,11 +94,14 @@ internal sealed class ArbiterClient(
     }
 
     /// <summary>
-    /// Raises the revision and changes nothing else. An update that a former process of this primary has sent may still be on its way. It
-    /// then fails its compare-and-swap.
+    /// Raises the revision. An update that a former process of this primary has sent may still be on its way. It
+    /// then fails its compare-and-swap. If this copy has served degraded, an InSync can only be an edit, and is reverted.
     /// </summary>
-    public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) =>
-        ChangeAsync(null, record => record.Secondary.Length > 0, record => record, token);
+    public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) => ChangeAsync(
+        null,
+        record => record.Secondary.Length > 0,
+        record => record.SecondaryState == SecondaryState.InSync && lineage is { Record.ServedAlone: true } ? MakeStale(record) : record,
+        token);
 
     /// <summary>Reads the record once, and reverts an InSync that this primary did not write. No answer counts as Recorded.</summary>
     public async Task<RecordOutcome> PollAsync(CancellationToken token)

@@ -92,6 +92,22 @@ public sealed class SetAsideTests
     }
 
     [Fact]
+    public async Task A_former_secondary_is_kept_aside_if_another_node_takes_its_place()
+    {
+        await using AgentPair pair = await AgentPair.StartAsync();
+        string uid = await pair.CreateAsync("moved");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        VolumeRecord record = pair.Record(uid);
+        new VolumeRecordFile(pair.ArbiterDirectory, uid).TryReplace(record, record with { Secondary = "c" }).Done.ShouldBeTrue();
+
+        await pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = pair.Record(uid).Revision });
+
+        string kept = Directory.GetDirectories(Path.Combine(pair.B.PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
+        await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");
+    }
+
+    [Fact]
     public async Task A_replica_that_was_released_is_deleted_with_its_volume()
     {
         await using AgentPair pair = await AgentPair.StartAsync();

@@ -59,6 +59,40 @@ public sealed class SnapshotTests
         (await pair.SyncAsync(pair.A, pair.B)).ShouldBe(0);
     }
 
+    [Fact]
+    public async Task An_interrupted_rejoin_costs_no_full_copy_after_a_failover()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        await pair.OpenPrimaryAsync(pair.A);
+        await Should.ThrowAsync<IOException>(
+            () => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin, link => link.Gate = (_, _) => throw new IOException()));
+        await pair.KillAsync(pair.A);
+        await pair.PromoteAsync(pair.B);
+        await pair.OpenSecondaryAsync(pair.A);
+
+        (await pair.SyncAsync(pair.B, pair.A)).ShouldBe(0);
+    }
+
+    [Fact]
+    public async Task A_primary_that_may_be_reverted_gives_its_absent_secondary_time_to_take_over()
+    {
+        FakeTimeProvider time = new();
+        await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
+        await new Snapshot(pair.A).RevertAsync(pair);
+        PrimaryReplica reverted = await pair.OpenPrimaryAsync(pair.A);
+
+        await Eventually.TrueAsync(
+            () =>
+            {
+                time.Advance(TimeSpan.FromSeconds(1));
+                return reverted.FailoverReason is not null || reverted.ServeState != ServeState.Waiting;
+            },
+            "the attach has timed out");
+
+        (reverted.ServeState, reverted.FailoverReason).ShouldBe((ServeState.Waiting, PrimaryReplica.MissesWrites));
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(5)]

@@ -18,8 +18,7 @@ internal static class LineageJson
         JsonSerializer.SerializeToUtf8Bytes(ToStored(record), LineageJsonContext.Default.StoredLineage);
 
     /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
-    public static LineageRecord Read(ReadOnlySpan<byte> json) =>
-        FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null"));
+    public static LineageRecord Read(ReadOnlySpan<byte> json) => FromStored(ReadStored(json));
 
     /// <summary>Omits the two lists that the peer does not need.</summary>
     public static byte[] Write(LineageReport report) => JsonSerializer.SerializeToUtf8Bytes(
@@ -30,7 +29,7 @@ internal static class LineageJson
     /// <exception cref="JsonException">The JSON is invalid or of a newer version.</exception>
     public static LineageReport ReadReport(ReadOnlySpan<byte> json, long diskBytes)
     {
-        StoredLineage stored = JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
+        StoredLineage stored = ReadStored(json);
         IReadOnlyList<int> recent = stored.RecentExtents ?? [];
         return stored.SyncPoint is >= 0 and <= MaxSyncPoint && recent.Count <= RecentWrites.MaxExtents
             && recent.All(extent => extent >= 0 && (long)extent * ActivityLog.ExtentBytes < diskBytes)
@@ -72,6 +71,9 @@ internal static class LineageJson
 
     public static GuestHistory ReadGuests(ReadOnlySpan<byte> json) =>
         FromStored(JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredGuests));
+
+    private static StoredLineage ReadStored(ReadOnlySpan<byte> json) =>
+        JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
 
     private static StoredGuests ToStored(GuestHistory guests) => new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token);
 
@@ -123,6 +125,7 @@ internal static class LineageJson
         PeerLife = lineage.PeerLife,
         PeerSyncPoint = lineage.PeerSyncPoint,
         BeforeRejoin = lineage.BeforeRejoin.Value,
+        BeforeResync = lineage.BeforeResync.Value,
         Writes = lineage.Writes,
     };
 
@@ -156,6 +159,7 @@ internal static class LineageJson
             PeerLife = lineage.PeerLife,
             PeerSyncPoint = lineage.PeerSyncPoint,
             BeforeRejoin = new(lineage.BeforeRejoin),
+            BeforeResync = new(lineage.BeforeResync),
             Writes = lineage.Writes,
         }
         : throw new JsonException($"version {lineage.Version} with {lineage.History?.Count ?? 0} generations, or a field is missing");
@@ -229,6 +233,9 @@ internal sealed record StoredLineage
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public Guid BeforeRejoin { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public Guid BeforeResync { get; init; }
 
     /// <summary>Only in a report.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

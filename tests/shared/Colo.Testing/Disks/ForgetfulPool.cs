@@ -51,6 +51,21 @@ public sealed partial class ForgetfulPool : IAsyncDisposable
 
     public async Task GoOnAsync() => (await Tool.RunAsync("fsfreeze", "--unfreeze", Directory)).EnsureSuccess();
 
+    public async Task TakeSnapshotAsync()
+    {
+        await HangAsync();
+        (await Tool.RunAsync("cp", "--sparse=always", image, image + ".snapshot")).EnsureSuccess();
+        await GoOnAsync();
+    }
+
+    /// <summary>All files of the pool must be closed first.</summary>
+    public Task RevertAsync()
+    {
+        // The loop device keeps the former image until the pool is unmounted.
+        File.Move(image + ".snapshot", image, overwrite: true);
+        return MountAgainAsync();
+    }
+
     /// <summary>All files of the pool must be closed first.</summary>
     public async Task MountAgainAsync()
     {

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -37,6 +38,74 @@ public sealed class MovedCopyTests
 
         volume.Record.Primary.ShouldBe(secondary);
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
+    }
+
+    [Fact]
+    public async Task If_the_primary_dies_while_an_old_copy_is_filled_again_a_forced_failover_takes_the_copy_that_it_replaces()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        string oldest = volume.Record.Secondary;
+        await ReplaceDeadSecondaryAsync(volume);
+        (string primary, string newer) = await WriteAsync(volume);
+        await volume[newer].KillAsync();
+        await Eventually.TrueAsync(() => volume.Record.SecondaryState == SecondaryState.Stale, "the primary is degraded");
+        await volume[oldest].StartAsync();
+        volume.Excluded.SymmetricExceptWith([oldest, newer]);
+        await volume.UntilAsync(_ => volume.Record.Secondary == oldest, "the copy moves back");
+        await DieAtTenPercentAsync(volume, primary);
+        await volume[newer].StartAsync();
+
+        await volume.UntilAsync(
+            r => r.Status.Message.Contains($"{newer} holds a complete older copy", StringComparison.Ordinal), "the status offers it");
+        await ForceAsync(volume);
+
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_record_restored_from_before_a_move_costs_no_current_copy(bool isNewCopyUp)
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        (string primary, string replaced) = (volume.Record.Primary, volume.Record.Secondary);
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await ReplaceDeadSecondaryAsync(volume);
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        string current = volume.Record.Secondary;
+        await volume[primary].KillAsync();
+        await (isNewCopyUp ? Task.CompletedTask : volume[current].KillAsync());
+
+        await File.WriteAllBytesAsync(volume.Records.Path, backup);
+        volume.Volume = volume.Volume with { Status = null };
+        volume.Holders.Remove(current);
+        volume.Excluded.Clear();
+        await volume[replaced].StartAsync();
+        await volume.RestartControlPlaneAsync();
+
+        if (isNewCopyUp)
+        {
+            await volume.UntilAsync(
+                r => r.Plan is { State: VolumeState.RecordLost } || volume.Record.Primary == replaced, "the restore is detected");
+            volume.Record.Primary.ShouldBe(primary);
+            return;
+        }
+
+        await volume.UntilAsync(r => volume.Record.Primary == replaced && r.Status.Endpoint?.Uri is not null, "the old copy serves");
+        await volume[primary].StartAsync();
+        await volume.UntilAsync(
+            r => r.Status.Message.Contains($"{primary} is refused: it was in use", StringComparison.Ordinal), "the status names the copy");
+    }
+
+    private static async Task ReplaceDeadSecondaryAsync(VolumeFixture volume)
+    {
+        string dead = volume.Record.Secondary;
+        await volume[dead].KillAsync();
+        volume.Excluded.Add(dead);
+        await volume.UntilAsync(_ => volume.Record.Secondary != dead, "the copy gets another node");
+        await volume.UntilProtectedAsync();
     }
 
     /// <summary>Afterwards, all acknowledged writes are on both copies.</summary>

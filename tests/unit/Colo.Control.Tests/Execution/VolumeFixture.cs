@@ -91,6 +91,8 @@ internal sealed class VolumeFixture : IAsyncDisposable
         return fixture;
     }
 
+    public ForgetfulPool PoolOf(string node) => pools[node];
+
     /// <summary>The node loses its unflushed writes and restarts.</summary>
     public async Task LosePowerAsync(string node)
     {
