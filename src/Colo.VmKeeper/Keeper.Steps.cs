@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Google.Protobuf;
 
@@ -125,7 +124,7 @@ internal sealed partial class Keeper
     /// <returns>Why the VM may pause again, or null.</returns>
     private static async Task<string?> KeepRunningAsync(QmpClient monitor, CancellationToken token)
     {
-        string status = (string)(await monitor.RunAsync("query-status", null, token))["status"]!;
+        string status = (await monitor.RunAsync("query-status", null, token))["status"].Text;
         if (status is "internal-error" or "guest-panicked")
         {
             throw new IOException($"QEMU reports {status}");
@@ -141,10 +140,11 @@ internal sealed partial class Keeper
             return null;
         }
 
-        JsonNode disks = await monitor.RunAsync("query-block", null, token);
-        if (disks.AsArray().FirstOrDefault(disk => (string?)disk!["io-status"] == "failed") is { } failed)
+        QmpValue disks = await monitor.RunAsync("query-block", null, token);
+        if (disks.Items.FirstOrDefault(disk => disk["io-status"].OptionalText == "failed") is { Exists: true } failed)
         {
-            throw new IOException($"{failed["device"]} has failed, or another VM has replaced this one");
+            throw new IOException(
+                $"{failed["device"].Text} has failed or lost writes, or another VM has replaced this one. The agent's log says why");
         }
 
         await monitor.RunAsync("cont", null, token);

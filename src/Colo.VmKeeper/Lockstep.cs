@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
@@ -49,8 +48,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
                 await AddSocketAsync(id, Tcp(address, 0), new() { ["server"] = true, ["wait"] = false, ["tls-creds"] = Key }, token);
 
                 // The description is "disconnected:tcp:ADDRESS:PORT,server=on".
-                string description = (await DescribeSocketsAsync(token))[id];
-                endpoint.PacketPorts.Add(int.Parse(description.Split(',')[0].Split(':')[^1], CultureInfo.InvariantCulture));
+                QmpValue devices = await monitor.RunAsync("query-chardev", null, token);
+                endpoint.PacketPorts.Add(devices.First(device => device["label"].Text == id)["filename"].Port);
             }
 
             await AddFilterAsync("filter-redirector", $"{Pair}from-primary{i}", i, "tx", ("indev", $"{Peer}input{i}"), token);
@@ -61,8 +60,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         await monitor.RunAsync("migrate-incoming", new() { ["uri"] = UriOf(address, 0) }, token);
-        JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
-        endpoint.MigrationPort = int.Parse((string)migration["socket-address"]![0]!["port"]!, CultureInfo.InvariantCulture);
+        QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
+        endpoint.MigrationPort = migration["socket-address"].First(_ => true)["port"].Port;
         return endpoint;
     }
 
@@ -86,9 +85,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         await UntilAsync(
-            async () => !(await DescribeSocketsAsync(token))
-                .Any(s => s.Key.StartsWith(Peer, StringComparison.Ordinal)
-                    && s.Value.StartsWith("disconnected:", StringComparison.Ordinal)),
+            async () => !(await monitor.RunAsync("query-chardev", null, token)).Items
+                .Any(device => device["label"].Text.StartsWith(Peer, StringComparison.Ordinal)
+                    && device["filename"].Text.StartsWith("disconnected:", StringComparison.Ordinal)),
             ConnectTimeout, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
@@ -103,7 +102,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
 
     /// <summary>True once both VMs run from the same state. Each resumes only after the disks' first checkpoint.</summary>
     public async Task<bool> HasBegunAsync(CancellationToken token) =>
-        await IsInColoAsync(token) && (bool)(await monitor.RunAsync("query-status", null, token))["running"]!;
+        await IsInColoAsync(token) && (await monitor.RunAsync("query-status", null, token))["running"].IsTrue;
 
     /// <summary>
     /// QEMU stops the VM for the last part of the copy. Only then do the guest's packets begin to be held, so that the pause of its clients
@@ -113,8 +112,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <exception cref="IOException">The copy has failed.</exception>
     public async Task<long> AdvanceCopyAsync(CancellationToken token)
     {
-        JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
-        if ((string?)migration["status"] == "pre-switchover")
+        QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
+        if (migration["status"].OptionalText == "pre-switchover")
         {
             for (int i = 0; i < machine.Networks.Count; i++)
             {
@@ -125,8 +124,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
 
         return IsOver(migration)
-            ? throw new IOException($"the memory could not be copied: {migration["error-desc"] ?? migration["status"]}")
-            : (long?)migration["ram"]?["transferred"] ?? 0;
+            ? throw new IOException(
+                $"the memory could not be copied: {migration["error-desc"].OptionalText ?? migration["status"].OptionalText}")
+            : migration["ram"]["transferred"].OptionalNumber ?? 0;
     }
 
     /// <summary>Ends the lockstep, or the copy that precedes it. Can be repeated.</summary>
@@ -141,8 +141,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await UntilAsync(
             async () =>
             {
-                JsonNode migration = await monitor.RunAsync("query-migrate", null, token);
-                if ((string?)migration["status"] != "colo")
+                QmpValue migration = await monitor.RunAsync("query-migrate", null, token);
+                if (migration["status"].OptionalText != "colo")
                 {
                     await monitor.RunAsync("migrate_cancel", null, token);
                 }
@@ -233,13 +233,15 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>QEMU's main loop may hang in a write to the dead node. Only out-of-band commands work then.</summary>
     private async Task CutConnectionsAsync(CancellationToken token)
     {
-        foreach (JsonNode? instance in (await monitor.RunOutOfBandAsync("query-yank", null, token)).AsArray())
+        foreach (QmpValue instance in (await monitor.RunOutOfBandAsync("query-yank", null, token)).Items)
         {
-            if ((string?)instance!["type"] == "migration" || ((string?)instance["id"])?.StartsWith(Peer, StringComparison.Ordinal) == true)
+            (string type, string? id) = (instance["type"].Text, instance["id"].OptionalText);
+            if (type == "migration" || id?.StartsWith(Peer, StringComparison.Ordinal) == true)
             {
                 try
                 {
-                    await monitor.RunOutOfBandAsync("yank", new() { ["instances"] = new JsonArray(instance.DeepClone()) }, token);
+                    JsonObject name = id is null ? new() { ["type"] = type } : new() { ["type"] = type, ["id"] = id };
+                    await monitor.RunOutOfBandAsync("yank", new() { ["instances"] = new JsonArray(name) }, token);
                 }
                 catch (QmpException)
                 {
@@ -252,7 +254,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     private async Task CleanUpAsync(CancellationToken token)
     {
         await RemoveObjectsAsync(Pair, token);
-        foreach (string id in (await DescribeSocketsAsync(token)).Keys.Where(id => id.StartsWith(Pair, StringComparison.Ordinal)))
+        foreach (string id in NamesIn(await monitor.RunAsync("query-chardev", null, token), "label", Pair))
         {
             await monitor.RunAsync("chardev-remove", new() { ["id"] = id }, token);
         }
@@ -263,7 +265,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
 
     private async Task RemoveObjectsAsync(string prefix, CancellationToken token)
     {
-        JsonNode objects = await monitor.RunAsync("qom-list", new() { ["path"] = "/objects" }, token);
+        QmpValue objects = await monitor.RunAsync("qom-list", new() { ["path"] = "/objects" }, token);
         foreach (string id in NamesIn(objects, "name", prefix))
         {
             await monitor.RunAsync("object-del", new() { ["id"] = id }, token);
@@ -271,13 +273,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     }
 
     private async Task<bool> IsInColoAsync(CancellationToken token) =>
-        (string?)(await monitor.RunAsync("query-colo-status", null, token))["mode"] != "none";
+        (await monitor.RunAsync("query-colo-status", null, token))["mode"].Text != "none";
 
-    private async Task<Dictionary<string, string>> DescribeSocketsAsync(CancellationToken token) =>
-        (await monitor.RunAsync("query-chardev", null, token)).AsArray()
-            .ToDictionary(device => (string)device!["label"]!, device => (string)device!["filename"]!, StringComparer.Ordinal);
-
-    private Task<JsonNode> AddSocketAsync(string id, JsonObject address, JsonObject settings, CancellationToken token)
+    private Task<QmpValue> AddSocketAsync(string id, JsonObject address, JsonObject settings, CancellationToken token)
     {
         settings["addr"] = address;
         settings["nodelay"] = (string?)address["type"] == "inet";
@@ -286,11 +284,11 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     }
 
     /// <param name="queue">tx: packets for the guest. rx: packets of the guest.</param>
-    private Task<JsonNode> AddFilterAsync(
+    private Task<QmpValue> AddFilterAsync(
         string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token) =>
         AddObjectAsync(type, id, new() { ["netdev"] = $"net{network}", ["queue"] = queue, [device.Name] = device.Id }, token);
 
-    private Task<JsonNode> AddObjectAsync(string type, string id, JsonObject properties, CancellationToken token)
+    private Task<QmpValue> AddObjectAsync(string type, string id, JsonObject properties, CancellationToken token)
     {
         (properties["qom-type"], properties["id"]) = (type, id);
         return monitor.RunAsync("object-add", properties, token);
@@ -320,12 +318,12 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         }
     }
 
-    private static IEnumerable<string> NamesIn(JsonNode list, string field, string prefix) => list.AsArray()
-        .Select(item => (string)item![field]!).Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
+    private static IEnumerable<string> NamesIn(QmpValue list, string field, string prefix) => list.Items
+        .Select(item => item[field].Text).Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
         .Order(StringComparer.Ordinal);
 
-    private static bool IsOver(JsonNode migration) =>
-        (string?)migration["status"] is null or "none" or "completed" or "failed" or "cancelled";
+    private static bool IsOver(QmpValue migration) =>
+        migration["status"].OptionalText is null or "none" or "completed" or "failed" or "cancelled";
 
     private static JsonObject Tcp(string address, int port) =>
         new() { ["type"] = "inet", ["data"] = new JsonObject { ["host"] = address, ["port"] = $"{port}" } };

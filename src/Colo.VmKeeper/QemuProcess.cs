@@ -174,16 +174,20 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
     private async Task NegotiateAsync(QmpClient client)
     {
         await client.RunAsync("qmp_capabilities", new() { ["enable"] = new JsonArray("oob") }, CancellationToken.None);
-        JsonNode reply = await client.RunAsync("query-version", null, CancellationToken.None);
-        JsonNode? number = reply["qemu"];
-        version = Printable.Of($"{number?["major"]}.{number?["minor"]}.{number?["micro"]} ({reply["package"]})", maxLength: 100);
+        QmpValue reply = await client.RunAsync("query-version", null, CancellationToken.None);
+        QmpValue number = reply["qemu"];
+        version = Printable.Of(
+            $"{number["major"].OptionalNumber}.{number["minor"].OptionalNumber}.{number["micro"].OptionalNumber} "
+                + $"({reply["package"].OptionalText})",
+            maxLength: 100);
     }
 
-    private void OnEvent(string name, JsonNode message)
+    private void OnEvent(string name, QmpValue message)
     {
-        JsonNode? stamp = message["timestamp"];
-        TimeSpan time = TimeSpan.FromSeconds((long?)stamp?["seconds"] ?? 0, 0, (long?)stamp?["microseconds"] ?? 0);
-        string? reason = message["data"]?["reason"]?.ToString();
+        QmpValue stamp = message["timestamp"];
+        TimeSpan time = TimeSpan.FromSeconds(uint.CreateSaturating(stamp["seconds"].OptionalNumber ?? 0))
+            + TimeSpan.FromMicroseconds(uint.CreateSaturating(stamp["microseconds"].OptionalNumber ?? 0));
+        QmpValue reason = message["data"]["reason"];
         switch (name)
         {
             case "STOP":
@@ -192,12 +196,12 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             case "RESUME":
                 (Checkpoints, LastPause) = (Checkpoints + 1, time > stoppedAt ? time - stoppedAt : LastPause);
                 break;
-            case "SHUTDOWN" when reason == "guest-shutdown":
+            case "SHUTDOWN" when reason.OptionalText == "guest-shutdown":
                 // The VM has ended now, however long QEMU takes to exit.
                 HasPoweredOff = true;
                 monitor?.Dispose();
                 break;
-            case "COLO_EXIT" when reason == "error":
+            case "COLO_EXIT" when reason.OptionalText == "error":
                 hasLostLockstep = true;
                 Announce();
                 break;

@@ -19,12 +19,12 @@ internal sealed class QmpClient : IDisposable
     private const int MaxLineBytes = 1 << 20;
 
     private readonly Socket socket;
-    private readonly Action<string, JsonNode> onEvent;
-    private readonly ConcurrentDictionary<long, TaskCompletionSource<JsonNode>> waiting = new();
+    private readonly Action<string, QmpValue> onEvent;
+    private readonly ConcurrentDictionary<long, TaskCompletionSource<QmpValue>> waiting = new();
     private long lastId;
 
     /// <param name="onEvent">Gets the name of each event and its whole message.</param>
-    public QmpClient(Socket connected, Action<string, JsonNode> onEvent)
+    public QmpClient(Socket connected, Action<string, QmpValue> onEvent)
     {
         (socket, this.onEvent) = (connected, onEvent);
         Closed = Task.Run(ReadAsync);
@@ -34,27 +34,29 @@ internal sealed class QmpClient : IDisposable
     public Task Closed { get; }
 
     /// <exception cref="IOException">The command was rejected, or QEMU has ended or hangs.</exception>
-    public Task<JsonNode> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
+    public Task<QmpValue> RunAsync(string command, JsonObject? arguments, CancellationToken token) =>
         SendAsync("execute", command, arguments, token);
 
     /// <summary>Does not wait for QEMU's main loop.</summary>
-    public Task<JsonNode> RunOutOfBandAsync(string command, JsonObject? arguments, CancellationToken token) =>
+    public Task<QmpValue> RunOutOfBandAsync(string command, JsonObject? arguments, CancellationToken token) =>
         SendAsync("exec-oob", command, arguments, token);
 
     public void Dispose() => socket.Dispose();
 
-    private async Task<JsonNode> SendAsync(string verb, string command, JsonObject? arguments, CancellationToken token)
+    private async Task<QmpValue> SendAsync(string verb, string command, JsonObject? arguments, CancellationToken token)
     {
         token.ThrowIfCancellationRequested();
         long id = Interlocked.Increment(ref lastId);
-        TaskCompletionSource<JsonNode> reply = waiting[id] = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource<QmpValue> reply = waiting[id] = new(TaskCreationOptions.RunContinuationsAsynchronously);
         try
         {
             JsonObject request = new() { [verb] = command, ["arguments"] = arguments ?? [], ["id"] = id };
             await socket.SendAsync(Encoding.UTF8.GetBytes(request.ToJsonString() + "\n"), CancellationToken.None);
             await Task.WhenAny(reply.Task, Closed).WaitAsync(CommandTimeout, token);
-            JsonNode answer = reply.Task.IsCompleted ? await reply.Task : throw new IOException($"{command}: QEMU has ended");
-            return answer["return"] ?? throw new QmpException($"{command}: {answer["error"]?["desc"]}");
+            QmpValue answer = reply.Task.IsCompleted
+                ? (await reply.Task).From(command)
+                : throw new IOException($"{command}: QEMU has ended");
+            return answer["return"].Exists ? answer["return"] : throw new QmpException($"{command}: {answer["error"]["desc"].Text}");
         }
         catch (Exception e) when (e is SocketException or TimeoutException or ObjectDisposedException)
         {
@@ -76,7 +78,7 @@ internal sealed class QmpClient : IDisposable
                 filled += read;
                 while (Array.IndexOf(buffer, (byte)'\n', 0, filled) is >= 0 and var end)
                 {
-                    Dispatch(JsonNode.Parse(buffer.AsSpan(0, end))!);
+                    Dispatch(new("monitor", JsonElement.Parse(buffer.AsSpan(0, end))));
                     filled -= end + 1;
                     Array.Copy(buffer, end + 1, buffer, 0, filled);
                 }
@@ -87,19 +89,19 @@ internal sealed class QmpClient : IDisposable
                 }
             }
         }
-        catch (Exception e) when (e is SocketException or ObjectDisposedException or JsonException or InvalidOperationException)
+        catch (Exception e) when (e is SocketException or ObjectDisposedException or JsonException or IOException)
         {
             // The commands that wait report it.
         }
     }
 
-    private void Dispatch(JsonNode message)
+    private void Dispatch(QmpValue message)
     {
-        if ((string?)message["event"] is { } name)
+        if (message["event"].OptionalText is { } name)
         {
             onEvent(name, message);
         }
-        else if ((long?)message["id"] is { } id && waiting.TryGetValue(id, out TaskCompletionSource<JsonNode>? reply))
+        else if (message["id"].OptionalNumber is { } id && waiting.TryGetValue(id, out TaskCompletionSource<QmpValue>? reply))
         {
             reply.TrySetResult(message);
         }
