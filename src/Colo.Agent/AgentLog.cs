@@ -53,6 +53,9 @@ internal static partial class AgentLog
         "volume {Volume}: a user accepted the disk with {File}. Its history is now unknown")]
     public static partial void DiskAccepted(this ILogger log, string volume, string file);
 
+    [LoggerMessage(1311, LogLevel.Warning, "volume {Volume}: {File} is ignored and removed, because {Reason}")]
+    public static partial void ConsentIgnored(this ILogger log, string volume, string file, string reason);
+
     [LoggerMessage(
         1402,
         LogLevel.Warning,
@@ -85,6 +88,9 @@ internal static partial class AgentLog
 
     [LoggerMessage(1472, LogLevel.Error, "volume {Volume}: all requests of a guest fail from now on, because {Reason}. Restart the guest")]
     public static partial void GuestFailed(this ILogger log, string volume, string reason);
+
+    [LoggerMessage(1473, LogLevel.Warning, "volume {Volume}: a guest that reconnects may not notice lost writes: {Reason}")]
+    public static partial void GuestNoteFailed(this ILogger log, string volume, string reason);
 
     [LoggerMessage(1418, LogLevel.Error, "volume {Volume}: the check of the replica's files did not run")]
     public static partial void SelfCheckSkipped(this ILogger log, string volume, Exception error);

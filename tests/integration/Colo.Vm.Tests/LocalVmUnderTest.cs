@@ -26,12 +26,13 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public VmInstance Secondary => Status.Record.Secondary!;
 
     /// <param name="changeArguments">Bash code that may change QEMU's arguments, "$@", before it runs.</param>
-    public static async Task<LocalVmUnderTest> StartAsync(string protection, string changeArguments = "", string networks = "[]")
+    public static async Task<LocalVmUnderTest> StartAsync(
+        string protection, string changeArguments = "", string networks = "[]", FailoverMode policy = FailoverMode.Automatic)
     {
         LocalVmUnderTest vm = new();
         try
         {
-            await vm.CreateAsync(changeArguments);
+            await vm.CreateAsync(changeArguments, policy);
             await vm.ApplyAsync(protection, networks);
             return vm;
         }
@@ -98,6 +99,8 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         await UntilAsync(_ => ConsoleOf(instance).Length >= before + 3, $"the guest on {instance.Node} counts");
     }
 
+    public string DiskOn(string node) => Path.Combine(layout.Pool(node, "default"), Status.Record.Machine!.Disks[0].Uid, "disk.raw");
+
     public void KillNode(string node)
     {
         LocalState state = LocalState.LoadRequired(layout);
@@ -126,11 +129,20 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         directory.Dispose();
     }
 
-    private async Task CreateAsync(string changeArguments)
+    private async Task CreateAsync(string changeArguments, FailoverMode policy)
     {
         await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
         await File.WriteAllTextAsync(PathOf("volume.yaml"),
-            "{apiVersion: colo.dev/v1alpha1, kind: ReplicatedVolume, metadata: {name: boot}, spec: {size: 1Mi, buffer: {sizeLimit: 8Mi}}}");
+            $$"""
+            apiVersion: colo.dev/v1alpha1
+            kind: ReplicatedVolume
+            metadata: {name: boot}
+            spec:
+              size: 1Mi
+              buffer: {sizeLimit: 8Mi}
+              failover:
+                policy: {{policy}}
+            """);
         await RunAsync("up", "-f", PathOf("volume.yaml"));
         (await Tool.BashAsync(
             $"""

@@ -26,8 +26,13 @@ public sealed class PrimaryLinks(
     /// <summary>False if this agent has no way to learn the address of another one.</summary>
     public bool CanReachPeers => cluster.IsEnabled || options.PeerAddresses.Count > 0;
 
-    internal GuestNode GuestNode =>
-        new(options.NodeName, gates.ServedTermOf, OpenAsync, TimeProvider.System, log) { ServesAllVolumes = options.ServesAllVolumes };
+    internal GuestNotes GuestNotes { get; } = new(options.SocketDirectory, log);
+
+    internal GuestNode GuestNode => new(options.NodeName, gates.ServedTermOf, OpenAsync, TimeProvider.System, log)
+    {
+        ServesAllVolumes = options.ServesAllVolumes,
+        Notes = GuestNotes,
+    };
 
     /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>
     internal async Task<PrimaryLink> OpenAsync(FrontTarget target, CancellationToken token) => target.Primary == options.NodeName

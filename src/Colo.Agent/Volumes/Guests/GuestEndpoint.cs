@@ -299,6 +299,9 @@ internal sealed record GuestNode(
     /// <summary>The replica of the volume with that UID on this node, or null.</summary>
     public Func<string, Replica?> ReplicaOf { get; init; } = _ => null;
 
+    /// <summary>Null: a guest that reconnects always counts as a new one.</summary>
+    public GuestNotes? Notes { get; init; }
+
     /// <summary>Must not repeat the IDs of an earlier agent of this node.</summary>
     public Func<long> NewId { get; init; } = () => Random.Shared.NextInt64(GuestFence.MaxGroup);
 }

@@ -123,6 +123,11 @@ public sealed class GuestEndpoints(
     /// <summary>The replica was deleted. If the volume still exists, the socket stays until its last guest has left.</summary>
     public Task RemoveAsync(string uid, bool isVolumeDeleted)
     {
+        if (isVolumeDeleted)
+        {
+            links.GuestNotes.Delete(uid);
+        }
+
         lock (guard)
         {
             if (!sockets.TryGetValue(uid, out VolumeSocket? socket))

@@ -35,8 +35,17 @@ internal sealed partial class GuestFront
         long id = endpoint.Node.NewId();
         PrimaryTerm primary = await endpoint.FindPrimaryAsync(token);
         GuestExportName name = GuestExportName.Parse(client.ExportName);
+        PrimaryCache? former = endpoint.Node.Notes?.Find(endpoint.Volume.Uid, name.Token);
         PrimaryLink link = await endpoint.ConnectAsync(primary, id, name.Purpose, name.AsNewConnection, token);
-        GuestFront front = new(endpoint, client, id, new(link, primary) { IsProven = isInHandshake });
+        bool mayLackWrites = former is not null && (link.Cache.WasAcceptedSince(former) || !link.Cache.HasWritesOf(former));
+        if (mayLackWrites)
+        {
+            // The next link decides, because only a link that resumes waits until the primary has recovered its writes.
+            link.End("the guest has reconnected");
+        }
+
+        LinkUse first = new(link, primary) { IsProven = isInHandshake, Noted = mayLackWrites ? former : null };
+        GuestFront front = new(endpoint, client, id, first);
         _ = Task.Run(() => front.FollowAsync(front.ending.Token), CancellationToken.None);
         return front;
     }
@@ -149,15 +158,18 @@ internal sealed partial class GuestFront
 
     private void Use(LinkUse next, LinkUse former, string reason)
     {
+        // It is unknown whether a guest had flushed on its former connection.
+        PrimaryCache before = former.Noted ?? former.Link.Cache;
+        bool mayHaveUnflushed = former.Noted is not null || unflushed.Exist || endpoint.Unflushed.Exist;
         if (next.Link.Cache.IsSuperseded)
         {
             Fail("another guest has replaced it: one with a higher fencing token, or one that connected later on another node and wrote");
         }
-        else if (next.Link.Cache.WasAcceptedSince(former.Link.Cache))
+        else if (next.Link.Cache.WasAcceptedSince(before))
         {
             Fail("acknowledged writes may be lost, because a user has accepted a disk with accept-disk");
         }
-        else if ((unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(former.Link.Cache))
+        else if (mayHaveUnflushed && !next.Link.Cache.HasWritesOf(before))
         {
             Fail($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
         }

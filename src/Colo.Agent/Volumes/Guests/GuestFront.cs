@@ -39,6 +39,9 @@ internal sealed partial class GuestFront : IClientDevice
 
         public PrimaryTerm Primary => primary;
 
+        /// <summary>What the guest has used on its former connection, if this first link may lack those writes.</summary>
+        public PrimaryCache? Noted { get; init; }
+
         /// <summary>The guest was alive after the primary had admitted this link.</summary>
         public bool IsProven { get; set; }
     }
@@ -221,6 +224,11 @@ internal sealed partial class GuestFront : IClientDevice
             }
 
             (readsFencedIn, changesFencedIn) = (term, isChange ? term : changesFencedIn);
+        }
+
+        if (!use.MayRead)
+        {
+            Node.Notes?.Write(endpoint.Volume.Uid, use.Link.Cache);
         }
 
         (use.MayRead, use.MayChange) = (true, changesFencedIn == term);

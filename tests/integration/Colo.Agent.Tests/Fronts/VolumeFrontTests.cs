@@ -146,6 +146,27 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (await CompletedAsync(disk.ReadAsync(0, new byte[4096]).AsTask())).ShouldBe(BlockStatus.IoError);
     }
 
+    [Theory]
+    [InlineData("1/1", BlockStatus.IoError)]
+    [InlineData("1/0", BlockStatus.Ok)]
+    public async Task A_guest_that_reconnects_with_its_token_fails_unless_a_lost_cache_is_recovered(string recovery, BlockStatus expected)
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        using (GuestClient before = await ConnectToNewAgentAsync())
+        {
+            (await before.Disk.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        }
+
+        losses = "1/1";
+        using GuestClient guest = await ConnectToNewAgentAsync();
+        losses = recovery;
+
+        (await CompletedAsync(guest.Disk.ReadAsync(0, new byte[4096]).AsTask())).ShouldBe(expected);
+
+        Task<GuestClient> ConnectToNewAgentAsync() =>
+            GuestClient.ConnectAsync(NewEndpoint(new(directory.Path, NullLogger.Instance)), "v@7");
+    }
+
     [Fact]
     public async Task A_guest_waits_while_the_record_has_an_older_term()
     {
@@ -333,17 +354,18 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         return front;
     }
 
-    private GuestEndpoint NewEndpoint()
+    private GuestEndpoint NewEndpoint(GuestNotes? notes = null)
     {
         record = record! with { Consumers = [] };
-        GuestNode node = new("x", _ => null, ConnectGuestAsync, time, NullLogger.Instance) { ServesAllVolumes = true };
+        GuestNode node = new("x", _ => null, ConnectGuestAsync, time, NullLogger.Instance) { ServesAllVolumes = true, Notes = notes };
         return new(new("test", "v", "v"), new(this, _ => Task.FromResult(false)), node, follows: true);
     }
 
     private Task<PrimaryLink> ConnectGuestAsync(GuestTarget target, CancellationToken token)
     {
         string primary = refusesGuests || !Serves(target.Primary.Term) ? throw new IOException("refused") : target.Primary.Node;
-        PrimaryLink link = new DirectLink(disks[primary], CacheOf(primary), new(), _ => Task.FromResult(true));
+        PrimaryCache cache = CacheOf(primary) with { Ticket = target.Ticket };
+        PrimaryLink link = new DirectLink(disks[primary], cache, new(), _ => Task.FromResult(true));
         guestLinks.Enqueue(link);
         return Task.FromResult(link);
     }
@@ -373,15 +395,15 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     /// <summary>One connection of a guest that is alive.</summary>
     private sealed class GuestClient : INbdClientConnection, IDisposable
     {
-        public string ExportName => "";
+        public required string ExportName { get; init; }
 
         public GuestFront Disk { get; private set; } = null!;
 
         public bool IsAborted { get; private set; }
 
-        public static async Task<GuestClient> ConnectAsync(GuestEndpoint endpoint)
+        public static async Task<GuestClient> ConnectAsync(GuestEndpoint endpoint, string exportName = "")
         {
-            GuestClient client = new();
+            GuestClient client = new() { ExportName = exportName };
             client.Disk = await GuestFront.OpenAsync(endpoint, client, isInHandshake: true, CancellationToken.None);
             return client;
         }

@@ -1,0 +1,48 @@
+using Colo.Linux;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Remembers for each volume which disk the last guest with a fencing token has used. The token identifies that guest when it reconnects.
+/// A note survives the agent. It is not in the pool, so that it is not restored together with the disk.
+/// </summary>
+internal sealed class GuestNotes(string directory, ILogger log)
+{
+    private readonly Lock guard = new();
+
+    /// <summary>Null if the guest is new, or has no token.</summary>
+    /// <exception cref="IOException">The note cannot be read.</exception>
+    public PrimaryCache? Find(string uid, long fencingToken) =>
+        fencingToken > 0 && Paths.Exists(PathOf(uid)) && File.ReadAllLines(PathOf(uid)) is [var node, var description]
+        && PrimaryCache.Parse(node, description) is var cache && cache.Ticket?.Token == fencingToken
+            ? cache
+            : null;
+
+    /// <summary>Call this before the first request of a link. A failure is only logged, because it is no reason to stop a guest.</summary>
+    public void Write(string uid, PrimaryCache cache)
+    {
+        if (cache.Ticket?.Token > 0)
+        {
+            Change(uid, path => PrivateFile.Replace(path, $"{cache.Node}\n{cache.Description}\n"));
+        }
+    }
+
+    public void Delete(string uid) => Change(uid, File.Delete);
+
+    private void Change(string uid, Action<string> change)
+    {
+        try
+        {
+            lock (guard)
+            {
+                change(PathOf(uid));
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            log.GuestNoteFailed(uid, e.Message);
+        }
+    }
+
+    private string PathOf(string uid) => Path.Combine(directory, uid + ".guest");
+}
