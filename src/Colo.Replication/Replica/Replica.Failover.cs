@@ -23,6 +23,11 @@ public sealed partial class Replica
             ?? (acceptDataLoss ? EmptyCopyRefusal ?? await HalfFilledRefusalAsync(token) : await OlderCopyRefusalAsync(token));
         if (refusal is not null)
         {
+            if (refusal == PrimaryReplica.OlderCopy || refusal == EmptyCopyRefusal)
+            {
+                files.NoteRejection(true);
+            }
+
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
         }
 

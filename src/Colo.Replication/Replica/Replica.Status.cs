@@ -61,6 +61,7 @@ public sealed partial class Replica
             DescribeContent(status);
         }
 
+        NoteRejection(status);
         return status.WithShortTexts();
     }
 
@@ -79,6 +80,19 @@ public sealed partial class Replica
         : lineageFiles?.FlushFailure is { } map and not BlockStatus.Ok
             ? $"{files.State}: a flush of lineage.map failed ({map}). The replica must be reopened"
         : null;
+
+    /// <summary>The roles find some faults and recover from them by themselves. A user learns of both from the status.</summary>
+    private void NoteRejection(VolumeStatus status)
+    {
+        if (status.Fault == PrimaryReplica.OlderCopy)
+        {
+            files.NoteRejection(true);
+        }
+        else if (status.State == ReplicaState.Degraded || status is { State: ReplicaState.Running, Connected: true })
+        {
+            files.NoteRejection(false);
+        }
+    }
 
     private void DescribeContent(VolumeStatus status)
     {

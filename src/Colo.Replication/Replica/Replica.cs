@@ -109,6 +109,7 @@ public sealed partial class Replica
 
     private void SetFault(string reason)
     {
+        files.NoteRejection(true);
         fault = reason;
         log.Faulted(uid, reason);
     }

@@ -29,13 +29,18 @@ public class OlderCopyTests
         await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x52, "0", "64k");
     }
 
-    [Fact]
-    public async Task An_older_copy_serves_if_a_user_accepts_it()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_older_copy_serves_if_a_user_accepts_it(bool wasOnlyChecked)
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await OlderCopyOnBAsync(pair);
+        CheckPromotionRequest candidate = new() { Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" };
         StopRequest takeOver = new() { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true };
-        await IsRefusedAsync(pair, uid, takeOver.Volume.Term);
+        await (wasOnlyChecked
+            ? Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(candidate))
+            : IsRefusedAsync(pair, uid, takeOver.Volume.Term));
         await pair.B.TerminateAsync();
         await File.WriteAllTextAsync(Path.Combine(Path.GetDirectoryName(pair.B.DiskPath(uid))!, "accept-disk"), uid);
         await pair.B.StartAsync();

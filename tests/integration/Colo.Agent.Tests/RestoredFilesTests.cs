@@ -1,4 +1,7 @@
+using Colo.Agent.Tests.Fronts;
+using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 
 namespace Colo.Agent.Tests;
@@ -15,6 +18,8 @@ public sealed class RestoredFilesTests : IAsyncLifetime
     private string Disk => agent.DiskPath("v");
 
     private string State => Path.Combine(Path.GetDirectoryName(Disk)!, "replica.state");
+
+    private string Consent => Path.Combine(Path.GetDirectoryName(Disk)!, "accept-disk");
 
     public async ValueTask InitializeAsync()
     {
@@ -35,25 +40,113 @@ public sealed class RestoredFilesTests : IAsyncLifetime
     {
         string generation = (await agent.StatusAsync("v")).Generation;
         (await agent.TerminateAsync()).ShouldBe(0);
-        File.Copy(Disk, Disk + ".copy");
-        File.Move(Disk + ".copy", Disk, overwrite: true);
+        ReplaceDisk();
         await agent.StartAsync();
         await ExpectFaultAsync("another file");
         await Should.ThrowAsync<Grpc.Core.RpcException>(async () =>
             await agent.Client.PrepareAsync(AgentPair.Request("v", 1, Role.Primary)));
         await ExpectFaultAsync("another file");
 
-        string accept = Path.Combine(Path.GetDirectoryName(Disk)!, "accept-disk");
-        await File.WriteAllTextAsync(accept, "w\n");
+        await File.WriteAllTextAsync(Consent, "w\n");
         await agent.TerminateAsync();
         await agent.StartAsync();
         await ExpectFaultAsync("another file");
-        await File.WriteAllTextAsync(accept, "v\n");
+        await File.WriteAllTextAsync(Consent, "v\n");
         await agent.TerminateAsync();
         await agent.StartAsync();
         await Guest.ExpectAsync(agent.GuestUri("v"), 0x11, "0", "64k");
-        File.Exists(accept).ShouldBeFalse();
+        File.Exists(Consent).ShouldBeFalse();
         (await agent.StatusAsync("v")).Generation.ShouldNotBe(generation, "what it holds is not known to be what its peer knows of");
+    }
+
+    [Fact]
+    public async Task A_primary_that_is_older_than_its_record_serves_if_a_user_accepts_it()
+    {
+        await agent.TerminateAsync();
+        VolumeRecord first = Record.Read()!;
+        Record.TryReplace(first, first with { Content = Guid.NewGuid().ToString("N") }).Done.ShouldBeTrue();
+        await agent.StartAsync();
+        await Eventually.TrueAsync(
+            async () => (await agent.StatusAsync("v")).Fault.Contains("older copy", StringComparison.Ordinal), "it is rejected");
+
+        await File.WriteAllTextAsync(Consent, "v");
+        await agent.TerminateAsync();
+        await agent.StartAsync();
+
+        await Guest.ExpectAsync(agent.GuestUri("v"), 0x11, "0", "64k");
+    }
+
+    [Theory]
+    [InlineData("v", false)]
+    [InlineData("w", false)]
+    [InlineData("v", true)]
+    public async Task A_consent_that_was_written_beside_a_healthy_replica_is_ignored_and_removed(string uid, bool wasOnceRejected)
+    {
+        if (wasOnceRejected)
+        {
+            await agent.TerminateAsync();
+            File.Move(State, State + ".away");
+            await agent.StartAsync();
+            await ExpectFaultAsync("without");
+            await agent.TerminateAsync();
+            File.Move(State + ".away", State);
+            await agent.StartAsync();
+        }
+
+        string generation = (await agent.StatusAsync("v")).Generation;
+        await File.WriteAllTextAsync(Consent, uid);
+
+        await agent.TerminateAsync();
+        await agent.StartAsync();
+
+        await Guest.ExpectAsync(agent.GuestUri("v"), 0x11, "0", "64k");
+        (await agent.StatusAsync("v")).Generation.ShouldBe(generation);
+        File.Exists(Consent).ShouldBeFalse();
+        await Eventually.TrueAsync(() => agent.Log.Contains("accept-disk is ignored", StringComparison.Ordinal), "the agent says so");
+    }
+
+    [Theory]
+    [InlineData(-1, "it is older than the rejection")]
+    [InlineData(-60, "it has expired")]
+    [InlineData(60, "it has expired")]
+    public async Task A_consent_from_another_time_does_not_accept_a_restored_disk(int minutes, string reason)
+    {
+        await agent.TerminateAsync();
+        ReplaceDisk();
+        await File.WriteAllTextAsync(Consent, "v");
+        File.SetLastWriteTimeUtc(Consent, DateTime.UtcNow.AddMinutes(minutes));
+
+        await agent.StartAsync();
+
+        await ExpectFaultAsync("another file");
+        File.Exists(Consent).ShouldBeFalse();
+        await Eventually.TrueAsync(() => agent.Log.Contains(reason, StringComparison.Ordinal), "the agent says why");
+    }
+
+    [Fact]
+    public async Task A_guest_that_reconnects_with_its_token_continues_after_a_restart_but_fails_on_an_accepted_disk()
+    {
+        (await ReadAsync(token: 7)).ShouldBe(BlockStatus.Ok);
+        await agent.TerminateAsync();
+        await agent.StartAsync();
+        (await ReadAsync(token: 7)).ShouldBe(BlockStatus.Ok);
+
+        await agent.TerminateAsync();
+        ReplaceDisk();
+        await File.WriteAllTextAsync(Consent, "v");
+        await agent.StartAsync();
+        await Guest.ExpectAsync(agent.GuestUri("v"), 0x11, "0", "64k");
+
+        (await ReadAsync(token: 7)).ShouldBe(BlockStatus.IoError);
+        (await ReadAsync(token: 7)).ShouldBe(BlockStatus.IoError, "another connection changes nothing");
+        (await ReadAsync(token: 8)).ShouldBe(BlockStatus.Ok);
+
+        async Task<BlockStatus> ReadAsync(int token)
+        {
+            await using NbdClientDevice guest =
+                await NbdClient.ConnectAsync($"nbd+unix:///v@{token}?{agent.GuestUri("v").Split('?')[1]}");
+            return await guest.ReadAsync(0, new byte[512]).BoundedAsync();
+        }
     }
 
     [Fact]
@@ -148,6 +241,12 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         await agent.StartAsync();
         await Eventually.TrueAsync(() => agent.Log.Contains("an old copy was", StringComparison.Ordinal), "the agent says so");
         (await agent.StatusAsync("v")).State.ShouldBe(ReplicaState.WaitingArbiter);
+    }
+
+    private void ReplaceDisk()
+    {
+        File.Copy(Disk, Disk + ".copy");
+        File.Move(Disk + ".copy", Disk, overwrite: true);
     }
 
     private async Task ExpectFaultAsync(string reason)

@@ -18,6 +18,9 @@ internal static class DiskIdentityCheck
     /// <summary>A user accepts a rejected disk by writing the volume's UID into this file. The next open deletes the file.</summary>
     public const string AcceptFileName = "accept-disk";
 
+    /// <summary>Enough to restart an agent, also with a new image. An older file was forgotten, or restored from a backup.</summary>
+    private static readonly TimeSpan ConsentLifetime = TimeSpan.FromMinutes(15);
+
     /// <summary>The kernel reports the boot time in whole seconds.</summary>
     private static readonly TimeSpan BootTolerance = TimeSpan.FromSeconds(1);
 
@@ -29,39 +32,27 @@ internal static class DiskIdentityCheck
         }
 
         FileIdentity found = FileIdentity.Of(paths.Disk);
-        if ((Contradiction(metadata.Current, found) ?? ChangeOfThisBoot(paths, metadata.Current, found) ?? OlderCopyAccepted(paths))
-            is { } contradiction)
+        string? contradiction = Contradiction(metadata.Current, found) ?? ChangeOfThisBoot(paths, metadata.Current, found);
+
+        // A disk that was changed while no agent ran may be accepted before an agent has rejected it.
+        long? rejectedSince = paths.Rejection.Since ?? (contradiction is null ? null : LastChange(paths));
+        bool isAccepted = await TryAcceptAsync(rejectedSince, paths, metadata, log);
+        if (!isAccepted && contradiction is not null)
         {
-            await RequireAcceptedAsync($"{paths.Disk} {contradiction}", paths, metadata, log);
-            return;
+            throw NotTrusted($"{paths.Disk} {contradiction}", paths);
         }
 
+        paths.Rejection.Set(false);
         await StoreMissingIdentityAsync(metadata, found);
     }
 
-    /// <summary>Throws unless a user has accepted the disk despite the contradiction. An accepted disk loses its history.</summary>
+    /// <summary>Throws unless a user has accepted the disk despite the contradiction.</summary>
     public static async Task RequireAcceptedAsync(string contradiction, ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
     {
-        StoredReplica known = metadata.Current;
-        string accept = Path.Combine(paths.Directory, AcceptFileName);
-        if (!Paths.Exists(accept) || File.ReadAllText(accept).Trim() != known.Spec.Uid)
+        if (!await TryAcceptAsync(paths.Rejection.Since, paths, metadata, log))
         {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Damaged,
-                $"{contradiction}. The disk is not trusted. If the other copy is in sync, this one is rebuilt from it. "
-                    + $"If you are sure that the disk is right, write the volume's uid into {accept}");
+            throw NotTrusted(contradiction, paths);
         }
-
-        bool hasLostBuffers = known.NeedsBuffers && paths.Buffers(known.Spec).Read().Phase == EpochPhase.None;
-        await metadata.UpdateAsync(s => s.Accepted(life: Guid.NewGuid().ToString("N")) with
-        {
-            // A failover whose buffers are gone can only end with the disk as it is.
-            Spec = hasLostBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
-            DiskIdentity = FileIdentity.Of(paths.Disk).Name,
-            BootId = BootId.Current,
-        });
-        File.Delete(accept);
-        log.DiskAccepted(known.Spec.Uid, accept);
     }
 
     /// <summary>Returns the state after a clean close. It is unclean if the disk's timestamps cannot be synced.</summary>
@@ -80,11 +71,56 @@ internal static class DiskIdentityCheck
         }
     }
 
-    /// <summary>A user may also accept a disk that passes these checks, because the record names newer data than it has.</summary>
-    private static string? OlderCopyAccepted(ReplicaFiles paths) =>
-        Paths.Exists(Path.Combine(paths.Directory, AcceptFileName))
-            ? $"was accepted in {AcceptFileName}, which does not contain the volume's uid"
+    /// <summary>Removes the user's consent, and applies it if it is valid. An accepted disk loses its history.</summary>
+    /// <param name="rejectedSince">In microseconds since 1970. Null if the replica was healthy.</param>
+    private static async Task<bool> TryAcceptAsync(long? rejectedSince, ReplicaFiles paths, ReplicaMetadata metadata, ILogger log)
+    {
+        StoredReplica known = metadata.Current;
+        string accept = Path.Combine(paths.Directory, AcceptFileName);
+        if (!Paths.Exists(accept))
+        {
+            return false;
+        }
+
+        if (FaultOfConsent(accept, known.Spec.Uid, rejectedSince) is { } fault)
+        {
+            File.Delete(accept);
+            log.ConsentIgnored(known.Spec.Uid, accept, fault);
+            return false;
+        }
+
+        bool hasLostBuffers = known.NeedsBuffers && paths.Buffers(known.Spec).Read().Phase == EpochPhase.None;
+        await metadata.UpdateAsync(s => s.Accepted(life: Guid.NewGuid().ToString("N")) with
+        {
+            // A failover whose buffers are gone can only end with the disk as it is.
+            Spec = hasLostBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
+            DiskIdentity = FileIdentity.Of(paths.Disk).Name,
+            BootId = BootId.Current,
+        });
+        File.Delete(accept);
+        log.DiskAccepted(known.Spec.Uid, accept);
+        return true;
+    }
+
+    /// <summary>A time in the future counts as expired too, because the clock was set back.</summary>
+    private static string? FaultOfConsent(string accept, string uid, long? rejectedSince)
+    {
+        long written = FileIdentity.Of(accept).ChangedMicroseconds;
+        return File.ReadAllText(accept).Trim() != uid ? "it does not contain the volume's UID"
+            : Math.Abs(Microseconds(TimeProvider.System.GetUtcNow()) - written) > ConsentLifetime.TotalMicroseconds
+                ? $"it has expired: it is valid for {ConsentLifetime.TotalMinutes} minutes"
+            : rejectedSince is null ? "the replica was not rejected"
+            : written < rejectedSince ? "it is older than the rejection of the replica, or the last change of its files"
             : null;
+    }
+
+    private static VolumeFaultException NotTrusted(string contradiction, ReplicaFiles paths) => new(
+        VolumeFaultKind.Damaged,
+        $"{contradiction}. The disk is not trusted. If the other copy is in sync, this one is rebuilt from it. "
+            + $"If you are sure that the disk is right, write the volume's uid into {Path.Combine(paths.Directory, AcceptFileName)}");
+
+    private static long LastChange(ReplicaFiles paths) =>
+        LineageStore.FilesIn(paths.Directory).Append(paths.Disk).Max(file => FileIdentity.Of(file).TouchedMicroseconds);
 
     private static string? Contradiction(StoredReplica known, FileIdentity found) =>
         known.DiskIdentity.Length > 0 && known.DiskIdentity != found.Name

@@ -27,7 +27,10 @@ public sealed class ReplicaFiles : IReplicaFiles
     {
         (this.options, this.memory, this.uid) = (options, memory, uid);
         Directory = Path.Combine(options.Pools[pool], uid);
+        Rejection = new(Path.Combine(options.SocketDirectory, uid + ".rejected"));
     }
+
+    internal RejectionMark Rejection { get; }
 
     public string Directory { get; }
 
@@ -160,6 +163,8 @@ public sealed class ReplicaFiles : IReplicaFiles
     public Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log) =>
         DiskIdentityCheck.RequireAcceptedAsync(contradiction, this, metadata, log);
 
+    public void NoteRejection(bool isRejected) => Rejection.Set(isRejected);
+
     public StoredReplica Closed(StoredReplica state) => DiskIdentityCheck.Closed(this, state);
 
     public IBufferStore Buffers(ReplicaSpec spec)
@@ -210,6 +215,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         // The buffers and the rollback guard in tmpfs are useless without the state.
         Directories.Delete(Buffer(BufferMedium.Memory));
         memory.Release(uid);
+        Rejection.Set(false);
         return kept;
     }
 
@@ -221,6 +227,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         }
 
         memory.Release(uid);
+        Rejection.Set(false);
 
         // Delete the disk first. After an interruption the state still exists, so the deletion can be retried.
         Directories.DeleteFile(Disk);

@@ -61,6 +61,11 @@ public interface IReplicaFiles
     /// <summary>Throws unless a user has accepted files that look like an old copy.</summary>
     Task RequireAcceptedAsync(string contradiction, ReplicaMetadata metadata, ILogger log);
 
+    /// <summary>A user can accept the disk only while the replica is rejected. Must not throw, nor wait for the pool.</summary>
+    void NoteRejection(bool isRejected)
+    {
+    }
+
     /// <summary>Returns the state to store after a clean close.</summary>
     StoredReplica Closed(StoredReplica state);
 
