@@ -121,6 +121,12 @@ internal sealed class Provisioner(
             return ReconcileResult.After(SlowAfter);
         }
 
+        // The volume already had a PersistentVolume and may be retained. A new one for a deleted claim would be released, and delete it.
+        if (!IsProvisioning(volume) && !await IsStillUnboundAsync(claim, token))
+        {
+            return ReconcileResult.Done;
+        }
+
         try
         {
             JsonNode persistent = ClaimTranslation.ToPersistentVolume(claim, storageClass, volume.Value.Spec.Size);
@@ -134,6 +140,9 @@ internal sealed class Provisioner(
 
         return ReconcileResult.Done;
     }
+
+    private async Task<bool> IsStillUnboundAsync(Resource<Claim> cached, CancellationToken token) =>
+        await claims.FindAsync(cached.Key, token) is { IsBeingDeleted: false, Value.Spec.VolumeName: "" } claim && claim.Uid == cached.Uid;
 
     /// <summary>An existing volume keeps its source, except that it follows a corrected ImageSource until it is filled.</summary>
     private async Task<SourceSpec> SourceOfAsync(Resource<Claim> claim, V1StorageClass storageClass, CancellationToken token)

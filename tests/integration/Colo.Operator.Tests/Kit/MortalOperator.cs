@@ -27,9 +27,10 @@ internal sealed class MortalOperator : IAsyncDisposable
     public Mortality Mortality { get; }
 
     /// <summary>If <paramref name="isStep"/> is set, only these writes to the API server count as steps. It gets "METHOD PATH".</summary>
+    /// <remarks><paramref name="hangs"/> sees every request to the API server, and selects those that get no answer.</remarks>
     public static async Task<MortalOperator> StartAsync(
         ColoCluster cluster, int steps, Func<string, bool>? isStep = null, string finishTimeout = "0s", Action<string>? log = null,
-        params IReadOnlyList<string> more)
+        Func<HttpRequestMessage, bool>? hangs = null, params IReadOnlyList<string> more)
     {
         Mortality mortality = new(steps);
         string[] arguments = cluster.OperatorArguments(
@@ -37,7 +38,7 @@ internal sealed class MortalOperator : IAsyncDisposable
         WebApplication app = OperatorHost.Build(OperatorOptions.Command().Read(arguments), services =>
         {
             services.AddSingleton<IKubernetes>(_ => KubernetesConnection.Open(
-                Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality, isStep ?? IsVolumeWrite)));
+                Kubeconfig.Find(cluster.OperatorKubeconfig), new MortalHandler(mortality, isStep ?? IsVolumeWrite, hangs)));
             if (log is not null)
             {
                 services.RedirectLog(log);
@@ -124,10 +125,16 @@ internal sealed class Mortality(int steps)
     }
 }
 
-internal sealed class MortalHandler(Mortality mortality, Func<string, bool> isStep) : DelegatingHandler
+internal sealed class MortalHandler(Mortality mortality, Func<string, bool> isStep, Func<HttpRequestMessage, bool>? hangs = null)
+    : DelegatingHandler
 {
     protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
+        if (hangs?.Invoke(request) == true)
+        {
+            await Task.Delay(Timeout.Infinite, cancellationToken);
+        }
+
         string name = $"{request.Method} {request.RequestUri!.AbsolutePath}";
         if (request.Method != HttpMethod.Get && isStep(name))
         {

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Testing;
@@ -188,6 +189,38 @@ public sealed partial class ProvisionerTests(StorageCluster cluster) : IAsyncLif
         await RunOperatorAsync();
         await cluster.GoneAsync(PersistentVolume);
         await RestartAndSettleAsync();
+        await cluster.ShouldBeKeptAsync(volume);
+    }
+
+    [Fact]
+    public async Task An_outdated_cache_of_the_claims_gives_a_retained_volume_no_new_PersistentVolume()
+    {
+        await cluster.StopOperatorAsync();
+        await CreateClaimAsync();
+        await Eventually.TrueAsync(
+            async () => (await cluster.GetAsync(Claim))["metadata"]!["annotations"] is not null, "the claim names its provisioner");
+        ConcurrentQueue<string> sent = [];
+        await cluster.RunOperatorWithOutdatedClaimsAsync(sent.Enqueue);
+        await BoundAsync();
+        await cluster.PatchAsync(PersistentVolume, """{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}""");
+        await Eventually.TrueAsync(
+            async () => !(await ReadVolumeAsync()).Metadata.Labels!.ContainsKey("colo.dev/provisioning"), "the volume is provisioned");
+        await cluster.DeleteAsync(Claim);
+        await cluster.GoneAsync(Claim);
+        sent.Clear();
+        await cluster.DeleteAsync(PersistentVolume);
+
+        // Each change of the volume causes a reconcile. The second read of the claim proves that the first reconcile has ended.
+        int changes = 0;
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                sent.ShouldNotContain($"POST {PersistentVolumesPath}");
+                await cluster.PatchAsync(Volume, $$"""{"metadata": {"annotations": {"change": "{{++changes}}"} } }""");
+                return sent.Count(s => s == $"GET {Claim}") >= 2;
+            },
+            "the operator has handled the cached claim");
+        sent.ShouldNotContain($"POST {PersistentVolumesPath}");
         await cluster.ShouldBeKeptAsync(volume);
     }
 

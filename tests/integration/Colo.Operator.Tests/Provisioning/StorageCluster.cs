@@ -66,6 +66,15 @@ public sealed class StorageCluster : IAsyncLifetime
             && !(sent.Contains(VolumesPath, StringComparison.Ordinal) && sent.StartsWith(write + "/status", StringComparison.Ordinal));
     }
 
+    /// <summary>Starts an operator whose cache keeps its first list of the claims.</summary>
+    /// <param name="sent">Gets "METHOD PATH" of each request.</param>
+    public Task RunOperatorWithOutdatedClaimsAsync(Action<string> sent) => ReplaceOperatorAsync(withSocket: false, _ => false, request =>
+    {
+        sent($"{request.Method} {request.RequestUri!.AbsolutePath}");
+        return request.RequestUri.AbsolutePath == "/api/v1/persistentvolumeclaims"
+            && request.RequestUri.Query.Contains("watch=", StringComparison.Ordinal);
+    });
+
     public async Task StopOperatorAsync()
     {
         await (running?.DisposeAsync() ?? ValueTask.CompletedTask);
@@ -101,11 +110,13 @@ public sealed class StorageCluster : IAsyncLifetime
         directory.Dispose();
     }
 
-    private async Task<MortalOperator> ReplaceOperatorAsync(bool withSocket, Func<string, bool> crashesAfter)
+    private async Task<MortalOperator> ReplaceOperatorAsync(
+        bool withSocket, Func<string, bool> crashesAfter, Func<HttpRequestMessage, bool>? hangs = null)
     {
         await StopOperatorAsync();
-        string[] arguments = withSocket ? ["--csi", $"--csi-socket={Socket}"] : ["--csi"];
-        return running = await MortalOperator.StartAsync(Colo, steps: 1, crashesAfter, more: arguments);
+        string[] driver = withSocket ? ["--csi", $"--csi-socket={Socket}"] : ["--csi"];
+        string[] arguments = [.. driver, $"--watch-namespaces={Namespace},default"];
+        return running = await MortalOperator.StartAsync(Colo, steps: 1, crashesAfter, hangs: hangs, more: arguments);
     }
 
     private static JsonNode BodyOf(KubeAnswer answer) =>
