@@ -27,7 +27,7 @@ internal static class Requeue
             delay = due;
         }
 
-        delay = plan.Fill is not null && delay > Progress ? Progress : delay;
+        delay = (plan.Fill is not null || input.UnfinishedCopy is not null) && delay > Progress ? Progress : delay;
         delay = plan.Consumers.PodsToWatch.Count > 0 && delay > SilentConsumer ? SilentConsumer : delay;
         return plan.Consumers.PodsToCheck.Count > 0 && delay > WaitingConsumer ? WaitingConsumer : delay;
     }

@@ -17,6 +17,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
     /// <inheritdoc cref="VolumeInput.SourceVolume"/>
     public SourceVolume? SourceVolume { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.UnfinishedCopy"/>
+    public string? UnfinishedCopy { get; init; }
+
     /// <summary>The socket path to show in the status. Null: the agent's own path.</summary>
     public string? GuestSocket { get; init; }
 }

@@ -114,6 +114,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Fronts = seen.Fronts,
             Pods = request.Pods,
             SourceVolume = request.SourceVolume,
+            UnfinishedCopy = request.UnfinishedCopy,
             Stalls = observer.Stalls,
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,

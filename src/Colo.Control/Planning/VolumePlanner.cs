@@ -11,7 +11,7 @@ public static class VolumePlanner
     public static VolumePlan Plan(VolumeInput input)
     {
         ConsumerPlan consumers = ConsumerPlanner.Plan(input);
-        if (input.Intent.Delete && consumers.Consumers.Count == 0)
+        if (input.Intent.Delete && consumers.Consumers.Count == 0 && input.UnfinishedCopy is null)
         {
             return Deletion.Plan(input) with { Consumers = consumers };
         }
@@ -19,12 +19,14 @@ public static class VolumePlanner
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
         VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input));
         string users = string.Join(" and ", consumers.Consumers.Select(c => c.Node));
+        string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
+            : $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
         return plan with
         {
             Consumers = plan.State == VolumeState.RecordLost
                 ? new() { PodsToCheck = [.. plan.Consumers.PodsToCheck.Union(consumers.PodsToCheck)] }
                 : consumers,
-            Message = input.Intent.Delete ? $"{plan.Message}. The deletion waits until no pod on {users} uses the volume" : plan.Message,
+            Message = input.Intent.Delete ? $"{plan.Message}. The deletion waits until {awaited}" : plan.Message,
         };
     }
 

@@ -26,9 +26,15 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
     /// <summary>Returns the volume that spec.source names, or null if none is needed.</summary>
     public async Task<SourceVolume?> OfVolumeAsync(Resource<ReplicatedVolume> volume, CancellationToken token)
     {
-        if (volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } })
+        if (HasContent(volume) || volume.Value.Spec.Source is { Volume: null, Pvc: null })
         {
             return null;
+        }
+
+        // The claim of such a source is already gone.
+        if (cluster.Volumes.FirstOrDefault(v => v.IsBeingDeleted && IsNeededBy(v, volume)) is { } kept)
+        {
+            return new(kept.Key.Namespace, kept.Key.Name, kept.Uid);
         }
 
         try
@@ -51,6 +57,10 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
             return SourceVolume.Missing($"The source claim cannot be read, which is retried: {e.Message}");
         }
     }
+
+    /// <summary>Returns NAMESPACE/NAME of a volume that still has to copy this one, or null.</summary>
+    public string? UnfinishedCopyOf(Resource<ReplicatedVolume> source) =>
+        cluster.Volumes.Where(v => IsNeededBy(source, v)).Select(v => v.Key.ToString()).Min(StringComparer.Ordinal);
 
     /// <summary>Returns spec.source for the volume of a claim.</summary>
     /// <param name="filesystem">Null for a block volume.</param>
@@ -78,6 +88,26 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
             : source is { ApiGroup: null or "", Kind: "PersistentVolumeClaim" } ? await OfCloneAsync(key, filesystem, token)
             : throw CsiError.Invalid(VolumeOrder.NoSnapshot);
     }
+
+    private static bool HasContent(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } };
+
+    /// <summary>
+    /// A copy that is too small can never finish. Any other failure is retried. The phase Deleting is published before the first replica is
+    /// deleted, so a later copy cannot stop a deletion that has begun.
+    /// </summary>
+    private bool IsNeededBy(Resource<ReplicatedVolume> source, Resource<ReplicatedVolume> copy) =>
+        !copy.IsBeingDeleted && !HasContent(copy) && HasContent(source) && source.Value.Status is { Phase: not VolumePhase.Deleting } status
+        && copy.Value.Spec.Size.Bytes >= (status.Size?.Bytes ?? 0)
+        && copy.Value.Spec.Source switch
+        {
+            { Volume: { } name } => source.Key == new ObjectKey(copy.Key.Namespace, name),
+
+            // An administrator may have bound the volume to another tenant's claim since the fill recorded it.
+            { Pvc: { } name } => copy.Value.Status?.RecordFill?.SourceUid == source.Uid && source.Key.Namespace == options.Namespace
+                && source.Metadata.Annotation(DriverVolumes.ClaimAnnotation) == new ObjectKey(copy.Key.Namespace, name).ToString(),
+            _ => false,
+        };
 
     private async Task<SourceSpec> OfImageAsync(ObjectKey key, string? filesystem, CancellationToken token)
     {

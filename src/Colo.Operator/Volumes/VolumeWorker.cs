@@ -58,6 +58,7 @@ internal sealed class VolumeWorker(
         {
             Pods = pods.Results(session.PodChecks),
             SourceVolume = await sources.OfVolumeAsync(session.Volume, token),
+            UnfinishedCopy = session.Volume.IsBeingDeleted ? sources.UnfinishedCopyOf(session.Volume) : null,
         };
         session.Record.Begin(cached);
         VolumeObservation seen = await session.Reconciler.ObserveAsync(request, token);

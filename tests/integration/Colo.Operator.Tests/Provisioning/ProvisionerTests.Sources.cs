@@ -69,6 +69,65 @@ public sealed partial class ProvisionerTests
     }
 
     [Fact]
+    public async Task The_volume_of_a_deleted_claim_stays_until_its_clone_is_filled()
+    {
+        await CreateClaimAsync(claim: Block);
+        await BoundAsync();
+        (byte[] content, string clone) = (ImageServer.Content(1 << 20), name + "-clone");
+        string cloned;
+        await using (NbdClientDevice guest = await ConnectAsync(volume))
+        {
+            (await guest.WriteAsync(0, content)).ShouldBe(BlockStatus.Ok);
+            string source = $$"""{{Block}}, "dataSource": {"kind": "PersistentVolumeClaim", "name": "{{name}}"}""";
+            cloned = "pvc-" + (await cluster.CreateAsync(Claims, ClaimJson(clone, "16Mi", source)))["metadata"]!["uid"];
+            await EventAsync(clone, "it is in use. Stop the pod or guest");
+            await cluster.DeleteAsync(Claim);
+            await DeletionShouldWaitForAsync($"{Namespace}/{cloned}");
+        }
+
+        await PhaseAsync($"{Claims}/{clone}", "Bound");
+        await ShouldStartWithAsync(cloned, content);
+        await NothingIsLeftAsync();
+    }
+
+    [Fact]
+    public async Task A_volume_is_filled_from_a_claim_that_is_deleted_meanwhile()
+    {
+        await CreateClaimAsync(claim: Block);
+        await BoundAsync();
+        string copy;
+        await using (await ConnectAsync(volume))
+        {
+            copy = await CreateTenantVolumeAsync(name, "16Mi", "pvc", name);
+            await Eventually.TrueAsync(
+                async () => (string?)(await cluster.GetAsync(copy))["status"]?["recordFill"]?["sourceUid"] is { Length: > 0 },
+                "the source is recorded");
+            await cluster.DeleteAsync(Claim);
+            await DeletionShouldWaitForAsync($"default/{name}");
+        }
+
+        await Eventually.TrueAsync(
+            async () => (string?)(await cluster.GetAsync(copy))["status"]?["recordFill"]?["state"] == "Complete", "the volume is filled");
+        await NothingIsLeftAsync();
+    }
+
+    [Fact]
+    public async Task A_volume_that_cannot_copy_its_source_does_not_delay_the_deletion()
+    {
+        await CreateClaimAsync(claim: Block, size: "32Mi");
+        await BoundAsync();
+        string foreign = await CreateTenantVolumeAsync(name + "-foreign", "32Mi", "volume", volume);
+        await EventAsync(name + "-foreign", $"The source volume default/{volume} does not exist");
+        string small = await CreateTenantVolumeAsync(name + "-small", "16Mi", "pvc", name);
+        await EventAsync(name + "-small", "The source needs at least 32Mi");
+
+        await cluster.DeleteAsync(Claim);
+        await NothingIsLeftAsync();
+        await cluster.DeleteAsync(foreign);
+        await cluster.DeleteAsync(small);
+    }
+
+    [Fact]
     public async Task A_guest_of_the_source_ends_a_running_copy_and_the_next_one_sees_another_version()
     {
         await CreateClaimAsync(claim: Block, size: "32Mi");
@@ -132,6 +191,23 @@ public sealed partial class ProvisionerTests
             await cluster.DeleteAsync(path);
         }
     }
+
+    /// <summary>Creates a volume in the namespace of the claims, and returns its path.</summary>
+    private async Task<string> CreateTenantVolumeAsync(string volumeName, string size, string sourceField, string source)
+    {
+        const string volumes = "/apis/colo.dev/v1alpha1/namespaces/default/replicatedvolumes";
+        await cluster.CreateAsync(
+            volumes,
+            $$"""
+            {"apiVersion": "colo.dev/v1alpha1", "kind": "ReplicatedVolume", "metadata": {"name": "{{volumeName}}"},
+             "spec": {"size": "{{size}}", "source": {"{{sourceField}}": "{{source}}"} } }
+            """);
+        return $"{volumes}/{volumeName}";
+    }
+
+    private Task DeletionShouldWaitForAsync(string copy) => Eventually.TrueAsync(
+        async () => (await ReadVolumeAsync()).Status!.Message.Contains($"waits until it is copied to {copy}", StringComparison.Ordinal),
+        "the deletion waits for the copy");
 
     /// <summary>The URI at which the agent of the volume with this test's name would read the claim's volume.</summary>
     private async Task<string> CopyUriAsync()
