@@ -26,11 +26,12 @@ public sealed class SetAsideReplicas(AgentOptions options, IReplicaRegistry repl
     private const string TimeFormat = "yyyyMMdd'T'HHmmssfff";
     private static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
-    public static string Keep(string directory, string uid, DateTimeOffset now)
+    /// <param name="isForGood">The name then does not start with a time, so <see cref="Clean"/> skips it.</param>
+    public static string Keep(string directory, string uid, DateTimeOffset now, bool isForGood = false)
     {
         string folder = Path.Combine(Path.GetDirectoryName(directory)!, Folder);
         Directories.Create(folder);
-        string kept = Path.Combine(folder, NameOf(uid, now));
+        string kept = Path.Combine(folder, (isForGood ? "kept-" : "") + NameOf(uid, now));
         Directories.Move(directory, kept);
         return kept;
     }

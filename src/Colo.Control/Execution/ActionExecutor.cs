@@ -302,10 +302,13 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             RecordId = action.Record?.RecordId ?? "",
             RecordRevision = action.Record?.Revision ?? 0,
             VolumeDeleted = action.Record is null,
+            SetAside = action.MayHaveOwnWrites,
         };
         TimeSpan timeout = action.Record?.Names(action.Node) == false ? options.CleanupTimeout : options.CallTimeout;
         await Client(action.Node).DeleteAsync(request, Options(token).WithDeadline(DateTime.UtcNow + timeout));
-        return ActionOutcome.Success($"{action.Node}'s replica is deleted");
+        return ActionOutcome.Success(action.MayHaveOwnWrites
+            ? $"{action.Node}'s replica may have acknowledged writes that the volume lacks. It is set aside in its pool"
+            : $"{action.Node}'s replica is deleted");
     }
 
     private async Task<ActionOutcome> DeleteRecordAsync(CancellationToken token)

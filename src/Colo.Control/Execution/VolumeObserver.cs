@@ -47,8 +47,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
     /// <param name="poll">Call the agents instead of using their cached reports.</param>
     /// <remarks>
     /// A node that only claims to hold the volume is ignored. Otherwise a compromised agent could report a newer copy of any volume and
-    /// become its primary. The exception is a lost or restored record: the newest copy may be on a node that only the lost record named.
-    /// <see cref="ReportTrust"/> then requires the user's consent.
+    /// become its primary. The exception is a record that seems lost or restored: the newest copy may be on a node that only the lost
+    /// record named. <see cref="ReportTrust"/> then requires the user's consent.
     /// </remarks>
     public async Task<VolumeObservation> ObserveAsync(string pool, IEnumerable<string> more, bool poll, CancellationToken token)
     {
@@ -79,12 +79,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             observed.AddRange((await LookAsync(unheard, poll, token)).Select(RejectImplausible));
             RememberRevisions(observed);
         }
-        else if (unheard.Length > 0 && current is not null && !IsRecordConfirmed
-            && !observed.Any(s => s.Node == current.Primary && s.Volume is not null))
+        else if (unheard.Length > 0 && current is not null)
         {
-            // The record may be from before the secondary was replaced. Then only the primary and the new secondary know a newer one.
-            observed.AddRange((await LookAsync(unheard, poll, token)).Select(RejectImplausible)
-                .Where(s => s.Volume is { } volume && volume.RecordId == current.RecordId && volume.RecordRevision > current.Revision));
+            // The record may be from before a move. Only cached reports are used, so that a stranger cannot delay the reconcile.
+            observed.AddRange((await LookAsync(unheard, poll: false, token)).Select(RejectImplausible).Where(s => IsAhead(s, current)));
             RememberRevisions(observed);
         }
 
@@ -117,6 +115,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             : [.. (await agents.LookAsync(uid, nodes, token))
                 .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
+
+    private static bool IsAhead(ObservedAgent agent, VolumeRecord record) =>
+        agent.Volume is { } volume && volume.RecordId == record.RecordId
+        && (volume.RecordRevision > record.Revision || volume.Term > record.Term);
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>
     private ObservedAgent RejectImplausible(ObservedAgent agent)

@@ -36,8 +36,11 @@ public enum RequestVerb
 /// <summary>The result of a user's request. The caller removes the request from the intent.</summary>
 public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message);
 
-/// <summary>Something that happened to a volume. Among the events of a reconcile, a warning is a step that failed.</summary>
-public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false);
+/// <summary>Something that happened to a volume. In a reconcile, a warning is a step that failed or set a copy aside.</summary>
+public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false)
+{
+    public const string ReplicaSetAside = "ReplicaSetAside";
+}
 
 /// <summary>The result of planning. Nothing has been changed yet.</summary>
 /// <param name="Plan">Null: the record could not be read.</param>

@@ -21,22 +21,18 @@ internal static class CompleteCopy
         foreach (ObservedReplica other in input.Nodes.Where(
             n => n.Node != record.Primary && n.Node != record.Secondary && n.Content.Length > 0 && IsUsable(n)))
         {
-            newest = newest is null || IsNewer(other, newest) ? other : newest;
+            newest = newest is null || other.IsNewerThan(newest) ? other : newest;
         }
 
         return newest;
     }
-
-    /// <summary>A resync renames the content that its target keeps. That copy reports the former name as its only ancestor.</summary>
-    private static bool IsNewer(ObservedReplica copy, ObservedReplica other) =>
-        copy.IsNewerThan(other) || (other is { HoldsOlder: true, FormerContents: [var kept] } && copy.FormerContents.Contains(kept));
 
     private static bool IsUsable(ObservedReplica copy) =>
         copy is { Answers: true, PoolFailingFor: null }
         && copy.State is not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted);
 
     private static bool IsUnfilled(VolumeRecord record, ObservedReplica copy) =>
-        copy is { State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 }
+        copy.IsPartlyFilled
         || (copy is { Connected: false, HoldsOlder: false, Content.Length: 0, FormerContents.Count: 0 }
             && record.SecondaryState != SecondaryState.InSync);
 }

@@ -96,6 +96,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>While detached or resyncing: the generation ID of the complete content. Empty: unknown or none.</summary>
     public string Content { get; init; } = "";
 
+    /// <summary>A resync has begun on this secondary, and no complete content is left.</summary>
+    public bool IsPartlyFilled => this is { Role: not Role.Primary, State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
+
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
 

@@ -58,7 +58,7 @@ internal static class RecordRecovery
         ObservedReplica[] primaries = [.. replicas.Where(r => r.IsPrimaryOf(term) && r.State != ReplicaState.Fenced)];
         ObservedReplica? secondary =
             primaries is [var serving] && !IsOutdated(serving, input.KnownRecord) ? InSyncSecondaryOf(serving, replicas) : null;
-        string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node)];
+        string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node).Union(SilentPeers(input, primaries))];
         if (IsForced(input) && ForcedChoice(input, primaries, replicas) is { } chosen)
         {
             if (!ReportTrust.MayBeNamed(input, chosen.Node))
@@ -157,6 +157,11 @@ internal static class RecordRecovery
         input.Replica(record.Primary)?.IsSecondaryOf(record.Term) == true
         && input.Replica(record.Secondary)?.IsPrimaryOf(record.Term) == true;
 
+    /// <summary>A restored record may not name the secondary that a primary had last. That one may have taken over since.</summary>
+    private static IEnumerable<string> SilentPeers(VolumeInput input, ObservedReplica[] primaries) =>
+        primaries.Select(p => p.PeerNode).OfType<string>()
+            .Where(node => input.Replica(node) is null && input.Facts(node) is { AgentAnswers: false });
+
     /// <summary>The newest copy. If the user has named nodes, only their copies count.</summary>
     private static ObservedReplica? ForcedChoice(VolumeInput input, ObservedReplica[] primaries, ObservedReplica[] replicas)
     {
@@ -165,7 +170,7 @@ internal static class RecordRecovery
             (input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node))
             && !(isFilled && replica.Fill == FillState.Pending);
 
-        ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && IsWanted(r))];
+        ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && !r.IsPartlyFilled && IsWanted(r))];
         usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsNewerThan(r)))];
         ObservedReplica? primary = primaries is [var only] && IsWanted(only) ? only : null;
         return usable.Contains(primary) ? primary : Newest(usable) ?? primary;

@@ -54,7 +54,8 @@ public static class Replacement
         try
         {
             refusal = "";
-            return Placement.ChooseSecondary(input.Uid, input.SpecWithDiskSize, record.Primary, record.Secondary, input.Candidates!);
+            NodeFacts[] nodes = [.. input.Candidates!.Select(node => WithoutOwnCopy(input, node))];
+            return Placement.ChooseSecondary(input.Uid, input.SpecWithDiskSize, record.Primary, record.Secondary, nodes);
         }
         catch (PlacementException e)
         {
@@ -62,6 +63,23 @@ public static class Replacement
             return null;
         }
     }
+
+    /// <summary>A leftover is deleted only after the move. Its node needs no new space, because the move reuses that copy.</summary>
+    private static NodeFacts WithoutOwnCopy(VolumeInput input, NodeFacts node) =>
+        input.Replica(node.Name) is { Answers: true, SizeBytes: > 0 } copy
+        && node.Pools.GetValueOrDefault(input.Spec.StoragePool) is { } pool
+            ? node with
+            {
+                FreeVolumes = node.FreeVolumes + 1,
+                Pools = new Dictionary<string, PoolFacts>(node.Pools, StringComparer.Ordinal)
+                {
+                    [input.Spec.StoragePool] = pool with
+                    {
+                        FreeBytes = Math.Max(pool.FreeBytes, 0) + Math.Min(copy.SizeBytes, input.SpecWithDiskSize.Size.Bytes),
+                    },
+                },
+            }
+            : node;
 
     /// <summary>Detaches first. Otherwise the primary would record the old secondary again at the end of a resync.</summary>
     public static VolumeAction Step(VolumeRecord record, ObservedReplica primary, string target, string reason) =>
@@ -80,5 +98,8 @@ public static class Replacement
         from node in input.Nodes
         where node.Answers && node.Node != record.Primary && node.Node != record.Secondary
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)
-        select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record);
+        select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)
+        {
+            MayHaveOwnWrites = input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, node),
+        };
 }

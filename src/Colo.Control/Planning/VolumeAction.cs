@@ -73,7 +73,11 @@ public abstract record VolumeAction
     public sealed record HoldWrites(string Node, long Term) : VolumeAction;
 
     /// <param name="Record">The basis of the decision. A replica that saw a newer one refuses. Null if the volume is deleted.</param>
-    public sealed record DeleteReplica(string Node, long Term, VolumeRecord? Record) : VolumeAction;
+    public sealed record DeleteReplica(string Node, long Term, VolumeRecord? Record) : VolumeAction
+    {
+        /// <summary>The primary's content does not descend from this copy's. So the agent sets it aside.</summary>
+        public bool MayHaveOwnWrites { get; init; }
+    }
 
     public sealed record DeleteRecord : VolumeAction;
 }

@@ -28,7 +28,12 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         string? state = outcome.Plan?.State.ToString();
         foreach (VolumeEvent happened in outcome.Events)
         {
-            if (happened.IsWarning)
+            if (happened.Reason == VolumeEvent.ReplicaSetAside)
+            {
+                log.ActionDone(name, happened.Message);
+                events.Send(session.Volume, happened);
+            }
+            else if (happened.IsWarning)
             {
                 ReportFailure(session, outcome, happened.Message);
             }

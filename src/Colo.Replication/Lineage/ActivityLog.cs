@@ -145,6 +145,20 @@ public sealed class ActivityLog
         }
     }
 
+    /// <summary>Stores the log again. Its write count rises, which reveals a map that is restored from before this call.</summary>
+    internal async ValueTask RewriteAsync()
+    {
+        await mutex.WaitAsync();
+        try
+        {
+            await store.WriteActivityAsync(Hot());
+        }
+        finally
+        {
+            mutex.Release();
+        }
+    }
+
     internal async ValueTask LoadAsync()
     {
         foreach (int extent in await store.ReadActivityAsync())

@@ -62,8 +62,8 @@ public sealed record LineageRecord
     /// <summary>During a resync: the disk held a complete copy before. False if the copy is new.</summary>
     public bool HadContent { get; init; }
 
-    /// <summary>During a resync: the generation of that complete copy. A full resync renames it, and no third copy knows that.</summary>
-    public GenerationId BeforeResync { get; init; }
+    /// <summary>The generation and the history from before the last resync. The announcement replaces both.</summary>
+    public IReadOnlyList<GenerationId> BeforeResync { get; init; } = [];
 
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
@@ -104,7 +104,8 @@ public sealed record LineageRecord
     public bool Knows(string recordedContent) =>
         recordedContent.Length == 0
         || (!IsRolledBack
-            && History.Append(Current).Append(Base).Append(Recorded).Any(id => !id.IsNone && id.ToString() == recordedContent));
+            && History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
+                .Any(id => !id.IsNone && id.ToString() == recordedContent));
 
     internal bool WasNeverComplete => this is { Current.IsNone: true, History.Count: 0 } or { Target.IsNone: false, HadContent: false };
 

@@ -395,7 +395,9 @@ public sealed class ReplicaLineage
             Term = announcement.Term.Value,
             Target = announcement.IsEqual ? default : announcement.To,
             HadContent = record.HadContent || record is { Current.IsNone: false, Target.IsNone: true },
-            BeforeResync = record.Target.IsNone ? record.Current : record.BeforeResync,
+            BeforeResync = announcement.IsEqual ? []
+                : record.Target.IsNone ? [record.Current, .. record.History.Take(LineageRecord.MaxHistory)]
+                : record.BeforeResync,
             Base = default,
             Attached = false,
             ServedAlone = false,
@@ -424,7 +426,7 @@ public sealed class ReplicaLineage
         if (!record.Target.IsNone)
         {
             // After an unannounced resync, the primary continues to write without tracking.
-            await WriteAsync(record.Begin(record.Current.IsNone ? default : record.Target) with { Target = default });
+            await WriteAsync(record.Begin(record.Current.IsNone ? default : record.Target) with { Target = default, BeforeResync = [] });
         }
     });
 

@@ -81,6 +81,9 @@ public sealed partial class PrimaryReplica
         WantsVerify = lineage is { Record.NeedsVerify: true };
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
+            // The attach has marked grains that the activity log does not cover.
+            await StoreLineageAsync(lineage?.Activity.RewriteAsync() ?? default);
+
             // Record Syncing before the first byte, so that a partly copied secondary is never promoted.
             await RecordSyncingAsync(link.PeerNode, token);
         }

@@ -89,6 +89,9 @@ public sealed partial class PrimaryReplica
 
             // One of the two was restored from an old copy. No map names the writes that it has lost.
             _ when isReverted || isPeerReverted => new(AttachMode.Full, AttachPlan.Full, peer),
+
+            // The map and the sync points describe the last peer only. A copy on another node may be a clone of an older state of it.
+            _ when own.PeerNode.Length > 0 && own.PeerNode != link.PeerNode => new(AttachMode.Full, AttachPlan.Full, peer),
             LineageVerdict.Same when isRecordedInSync && !lostWrites =>
                 new(suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, suspects),
 

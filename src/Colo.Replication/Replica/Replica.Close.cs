@@ -36,13 +36,18 @@ public sealed partial class Replica
                 VolumeRecord? record = await DeletionCheck.RequireAsync(
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
 
-                // The volume still exists, and this copy may be the only one with some writes, for example after a forced failover.
+                // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
                 string? reason = record is null ? null
                     : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
-                    : fault ?? (lineage is { Record.WasNeverComplete: true } ? null : "the volume no longer uses this node");
+                    : request.SetAside || lineage is { Record.ServedAlone: true } ? "it may be the only copy with some acknowledged writes"
+                    : fault;
                 if (reason is not null)
                 {
-                    await SetAsideAsync(reason);
+                    // Only a restored or edited record replaces a degraded primary without a forced failover, so without consent.
+                    await SetAsideAsync(
+                        reason,
+                        isForGood: record!.Secondary != environment.NodeName
+                            && lineage is { Record: { ServedAlone: true } own } && own.Term >= record.RollbackTerm);
                     return;
                 }
             }
@@ -137,10 +142,10 @@ public sealed partial class Replica
         }
     }
 
-    private async Task SetAsideAsync(string reason)
+    private async Task SetAsideAsync(string reason, bool isForGood = false)
     {
         await CloseLockedAsync("set aside", TimeSpan.Zero);
-        string kept = files.SetAside();
+        string kept = files.SetAside(isForGood);
         metadata.Forget();
         ClearFault();
         log.SetAside(uid, reason, kept);

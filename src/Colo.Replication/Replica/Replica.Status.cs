@@ -96,17 +96,18 @@ public sealed partial class Replica
 
     private void DescribeContent(VolumeStatus status)
     {
-        if ((status.Connected && status.State != ReplicaState.Syncing) || lineage?.Record is not { } record)
+        if (status is { Role: Role.Secondary, Connected: true, State: not ReplicaState.Syncing } || lineage?.Record is not { } record)
         {
             return;
         }
 
-        // During a resync, the history already describes the future content.
-        bool isFilling = !record.Target.IsNone;
-        GenerationId content = record.BeforeRejoin.IsNone ? record.Current : record.BeforeRejoin;
-        status.Content = content.IsNone || (isFilling && !status.HoldsOlder) ? "" : content.ToString();
-        IReadOnlyList<GenerationId> former =
-            !isFilling ? record.History : status.HoldsOlder && !record.BeforeResync.IsNone ? [record.BeforeResync] : [];
-        status.FormerContents.AddRange(former.Select(id => id.ToString()));
+        // During a resync, the history already describes the future content. An older agent did not keep the former one.
+        IReadOnlyList<GenerationId> generations =
+            record.Target.IsNone ? [record.BeforeRejoin.IsNone ? record.Current : record.BeforeRejoin, .. record.History]
+            : !status.HoldsOlder ? [GenerationId.None]
+            : record.BeforeResync.Count > 0 ? record.BeforeResync
+            : [record.Current];
+        status.Content = generations[0].IsNone ? "" : generations[0].ToString();
+        status.FormerContents.AddRange(generations.Skip(1).Select(id => id.ToString()));
     }
 }

@@ -61,17 +61,19 @@ public sealed class LineageFilesTests : IDisposable
         LineageJson.ReadAnnouncement(JsonSerializer.SerializeToUtf8Bytes(older)).Reported.ShouldBeNull();
     }
 
-    [Fact]
-    public async Task The_map_of_another_volume_is_rejected()
+    [Theory]
+    [InlineData("other", "disk", "another volume")]
+    [InlineData("one", "other disk", "another replica")]
+    public async Task The_map_of_another_volume_or_replica_is_rejected(string uid, string disk, string expected)
     {
         using TempDirectory replica = new();
-        await using (LineageStore store = await LineageStore.OpenAsync(replica.Path, 1 << 20, uid: "one"))
+        await using (LineageStore store = await LineageStore.OpenAsync(replica.Path, 1 << 20, uid: "one", diskIdentity: "disk"))
         {
             await store.WriteAsync(new() { Writes = 1 });
         }
 
-        (await Should.ThrowAsync<StateFileException>(() => LineageStore.OpenAsync(replica.Path, 1 << 20, uid: "other")))
-            .Message.ShouldContain("another volume");
+        (await Should.ThrowAsync<StateFileException>(() => LineageStore.OpenAsync(replica.Path, 1 << 20, uid: uid, diskIdentity: disk)))
+            .Message.ShouldContain(expected);
     }
 
     [Theory]

@@ -49,6 +49,30 @@ public class OlderCopyTests
         await Guest.ExpectAsync(pair.B.GuestUri(uid), 0x51, "0", "64k");
     }
 
+    [Fact]
+    public async Task The_checkpoint_of_the_former_disk_is_not_mixed_into_an_accepted_one()
+    {
+        await using AgentPair pair = await AgentPair.StartAsync();
+        string uid = await pair.CreateAsync("accepted");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x51, "0", "64k");
+        await pair.A.TerminateAsync();
+        await pair.B.TerminateAsync();
+        await using (FileStream disk = File.OpenWrite(pair.B.DiskPath(uid)))
+        {
+            await disk.WriteAsync(Enumerable.Repeat((byte)0x52, 64 << 10).ToArray());
+        }
+
+        await File.WriteAllTextAsync(Path.Combine(Path.GetDirectoryName(pair.B.DiskPath(uid))!, "accept-disk"), uid);
+        await pair.B.StartAsync();
+
+        CheckPromotionRequest check = new()
+        {
+            Volume = Ref(uid, 2), RecoveryPoint = RecoveryPoint.LastCheckpoint, Pool = "default", AcceptDataLoss = true,
+        };
+        (await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.CheckPromotionAsync(check))).Status.Detail
+            .ShouldContain("checkpoint");
+    }
+
     private static async Task IsRefusedAsync(AgentPair pair, string uid, long term)
     {
         StopRequest takeOver = new() { Volume = Ref(uid, term), Failover = true };

@@ -87,12 +87,13 @@ public sealed class SetAsideTests
         await pair.A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 2), RecordRevision = pair.Record(uid).Revision });
 
         File.Exists(pair.A.DiskPath(uid)).ShouldBeFalse();
+        SetAsideReplicas.Clean(pair.A.PoolDirectory, DateTimeOffset.UtcNow, () => true).ShouldBeEmpty("no failover was forced");
         string kept = Directory.GetDirectories(Path.Combine(pair.A.PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
         await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");
     }
 
     [Fact]
-    public async Task A_former_secondary_is_kept_aside_if_another_node_takes_its_place()
+    public async Task A_former_secondary_is_kept_aside_if_the_control_plane_asks_for_it()
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("moved");
@@ -101,7 +102,8 @@ public sealed class SetAsideTests
         VolumeRecord record = pair.Record(uid);
         new VolumeRecordFile(pair.ArbiterDirectory, uid).TryReplace(record, record with { Secondary = "c" }).Done.ShouldBeTrue();
 
-        await pair.B.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = pair.Record(uid).Revision });
+        await pair.B.Client.DeleteAsync(
+            new DeleteRequest { Volume = Ref(uid, 1), RecordRevision = pair.Record(uid).Revision, SetAside = true });
 
         string kept = Directory.GetDirectories(Path.Combine(pair.B.PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
         await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");

@@ -206,6 +206,23 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public async Task A_snapshot_of_the_secondary_that_returns_on_another_node_gets_a_full_copy()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        LineagePair.Node clone = new("c") { Store = pair.B.Store.AfterPowerLoss() };
+        await WriteAsync(pair);
+        await pair.CloseAsync(pair.A);
+        PrimaryReplica primary = await pair.OpenPrimaryAsync(pair.A);
+        await primary.DetachSecondaryAsync(primary.Term);
+        await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, pair.Arbiter.Record with { Secondary = "c" }, CancellationToken.None);
+        await pair.OpenSecondaryAsync(clone);
+
+        await pair.SyncAsync(pair.A, clone);
+
+        clone.Disk.Content.ShouldHold(Offset, 4096, Newer);
+    }
+
+    [Fact]
     public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

@@ -89,12 +89,19 @@ internal static class DiskIdentityCheck
             return false;
         }
 
-        bool hasLostBuffers = known.NeedsBuffers && paths.Buffers(known.Spec).Read().Phase == EpochPhase.None;
+        // The checkpoint and the map describe the former disk. Its blocks must not be mixed into the accepted one.
+        paths.Buffers(known.Spec).Clear();
+        string identity = FileIdentity.Of(paths.Disk).Name;
+        if (identity != known.DiskIdentity)
+        {
+            LineageStore.DeleteMap(paths.Directory);
+        }
+
         await metadata.UpdateAsync(s => s.Accepted(life: Guid.NewGuid().ToString("N")) with
         {
             // A failover whose buffers are gone can only end with the disk as it is.
-            Spec = hasLostBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
-            DiskIdentity = FileIdentity.Of(paths.Disk).Name,
+            Spec = s.NeedsBuffers ? s.Spec with { RecoveryPoint = RecoveryPoint.LatestWrite } : s.Spec,
+            DiskIdentity = identity,
             BootId = BootId.Current,
         });
         File.Delete(accept);

@@ -204,13 +204,14 @@ public sealed class ReplicaFiles : IReplicaFiles
     }
 
     public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
-        await LineageStore.OpenAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid, isMapLost);
+        await LineageStore.OpenAsync(
+            Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid, isMapLost, FileIdentity.Of(Disk).Name);
 
-    public string SetAside()
+    public string SetAside(bool isForGood)
     {
         // The directory is gone if the pool got a new disk.
         Create();
-        string kept = SetAsideReplicas.Keep(Directory, uid, TimeProvider.System.GetUtcNow());
+        string kept = SetAsideReplicas.Keep(Directory, uid, TimeProvider.System.GetUtcNow(), isForGood);
 
         // The buffers and the rollback guard in tmpfs are useless without the state.
         Directories.Delete(Buffer(BufferMedium.Memory));

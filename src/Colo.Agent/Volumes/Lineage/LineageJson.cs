@@ -125,7 +125,7 @@ internal static class LineageJson
         PeerLife = lineage.PeerLife,
         PeerSyncPoint = lineage.PeerSyncPoint,
         BeforeRejoin = lineage.BeforeRejoin.Value,
-        BeforeResync = lineage.BeforeResync.Value,
+        BeforeResync = [.. lineage.BeforeResync.Select(id => id.Value)],
         Writes = lineage.Writes,
     };
 
@@ -159,7 +159,7 @@ internal static class LineageJson
             PeerLife = lineage.PeerLife,
             PeerSyncPoint = lineage.PeerSyncPoint,
             BeforeRejoin = new(lineage.BeforeRejoin),
-            BeforeResync = new(lineage.BeforeResync),
+            BeforeResync = [.. (lineage.BeforeResync ?? []).Select(id => new GenerationId(id))],
             Writes = lineage.Writes,
         }
         : throw new JsonException($"version {lineage.Version} with {lineage.History?.Count ?? 0} generations, or a field is missing");
@@ -168,6 +168,7 @@ internal static class LineageJson
     private static bool IsComplete(StoredLineage lineage) =>
         lineage is { Version: >= 1 and <= CurrentVersion, Suspects: not null, AtRisk: not null, Writes: >= 0 }
         && lineage is { Life.Length: <= MaxNameLength, PeerNode.Length: <= MaxNameLength, PeerLife.Length: <= MaxNameLength }
+        && lineage.BeforeResync is not { Count: > LineageRecord.MaxHistory + 1 }
         && lineage is { History.Count: <= LineageRecord.MaxHistory + 1, Copies: null or { Count: <= LineageRecord.MaxCopies } };
 }
 
@@ -234,8 +235,7 @@ internal sealed record StoredLineage
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public Guid BeforeRejoin { get; init; }
 
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
-    public Guid BeforeResync { get; init; }
+    public IReadOnlyList<Guid>? BeforeResync { get; init; }
 
     /// <summary>Only in a report.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

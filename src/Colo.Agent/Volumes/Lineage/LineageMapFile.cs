@@ -15,6 +15,7 @@ namespace Colo.Agent.Volumes;
 /// <code>
 /// 0            header: magic "COLOLMAP", version, disk size, CRC-32C
 /// 32           CRC-32C of the volume's UID, or 0 in the file of an older agent
+/// 36           the same for the identity of disk.raw
 /// 4096, 12288  log slots: magic, sequence, count, CRC-32C of the rest of the slot, extent numbers
 /// 20480        bitmap, see MapSector
 /// </code>
@@ -32,7 +33,8 @@ internal sealed class LineageMapFile : IAsyncDisposable
     private const int SlotHeaderBytes = 24;
     private const int SlotChecksumAt = 20;
     private const int HeaderChecksumAt = 24;
-    private const int OwnerAt = 32;
+    private const int VolumeAt = 32;
+    private const int DiskAt = 36;
     internal const int MapAt = FirstSlotAt + (2 * SlotBytes);
     private const int UnitBytes = MapSector.BitBytes;
     private const int SectorBytes = MapSector.Bytes;
@@ -118,20 +120,11 @@ internal sealed class LineageMapFile : IAsyncDisposable
         return opened;
     }
 
-    /// <summary>Rejects the map of another volume, which would make a resync copy the wrong blocks.</summary>
-    public async Task ClaimAsync(string uid)
+    /// <summary>Rejects the map of another volume or replica, which would make a resync copy the wrong blocks.</summary>
+    public async Task ClaimAsync(string uid, string diskIdentity)
     {
-        byte[] found = new byte[sizeof(uint)], own = new byte[sizeof(uint)];
-        BinaryPrimitives.WriteUInt32LittleEndian(own, Crc32C.Of(Encoding.UTF8.GetBytes(uid)));
-        Require(await file.ReadAsync(OwnerAt, found), "reading its header");
-        if (found.AsSpan().IsAllZero())
-        {
-            Require(await file.WriteAsync(OwnerAt, own), "writing its header");
-        }
-        else if (!found.AsSpan().SequenceEqual(own))
-        {
-            throw new StateFileException(StateFileError.Torn, path, "belongs to another volume. Delete it, and everything is copied");
-        }
+        await ClaimAsync(VolumeAt, uid, "volume");
+        await (diskIdentity.Length > 0 ? ClaimAsync(DiskAt, diskIdentity, "replica") : Task.CompletedTask);
     }
 
     public Task<IReadOnlyList<int>> ReadActivityAsync() => ReadActivityAsync(mayBeBlank: false);
@@ -203,6 +196,21 @@ internal sealed class LineageMapFile : IAsyncDisposable
         BinaryPrimitives.WriteInt64LittleEndian(header.AsSpan(16), diskBytes);
         BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(HeaderChecksumAt), Crc32C.Of(header.AsSpan(0, HeaderChecksumAt)));
         return header;
+    }
+
+    private async Task ClaimAsync(long offsetBytes, string owner, string kind)
+    {
+        byte[] found = new byte[sizeof(uint)], own = new byte[sizeof(uint)];
+        BinaryPrimitives.WriteUInt32LittleEndian(own, Crc32C.Of(Encoding.UTF8.GetBytes(owner)));
+        Require(await file.ReadAsync(offsetBytes, found), "reading its header");
+        if (found.AsSpan().IsAllZero())
+        {
+            Require(await file.WriteAsync(offsetBytes, own), "writing its header");
+        }
+        else if (!found.AsSpan().SequenceEqual(own))
+        {
+            throw new StateFileException(StateFileError.Torn, path, $"belongs to another {kind}. Delete it, and everything is copied");
+        }
     }
 
     private async Task<byte[]> ReadHeaderAsync()

@@ -52,6 +52,8 @@ public sealed class LineageStore : IReplicaLineageFiles
     public static bool HasLostMap(string directory) =>
         Paths.Exists(Path.Combine(directory, RecordName)) && !Paths.Exists(Path.Combine(directory, MapName));
 
+    public static void DeleteMap(string directory) => Directories.DeleteFile(Path.Combine(directory, MapName));
+
     public static IEnumerable<string> FilesIn(string directory) =>
         new[] { RecordName, MapName, GuardName }.Select(name => Path.Combine(directory, name)).Where(Paths.Exists);
 
@@ -60,7 +62,8 @@ public sealed class LineageStore : IReplicaLineageFiles
     /// caller has stored the loss and discards the history.
     /// </summary>
     public static async Task<LineageStore> OpenAsync(
-        string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "", bool isMapLost = false)
+        string directory, long diskBytes, RawFileOptions? mapOptions = null, string uid = "", bool isMapLost = false,
+        string diskIdentity = "")
     {
         string path = Path.Combine(directory, MapName);
 
@@ -81,7 +84,7 @@ public sealed class LineageStore : IReplicaLineageFiles
                 : isMapLost || !hasRecord ? await LineageMapFile.CreateAsync(path, diskBytes, guard.Seen.Activity, mapOptions)
                 : throw new StateFileException(StateFileError.Io, path, "disappeared while the replica was being opened");
 
-            await (uid.Length > 0 ? map.ClaimAsync(uid) : Task.CompletedTask);
+            await (uid.Length > 0 ? map.ClaimAsync(uid, diskIdentity) : Task.CompletedTask);
             return new(state, map, guard, mapOptions);
         }
         catch

@@ -76,7 +76,8 @@ public interface IReplicaFiles
 
     /// <summary>Moves the files of a closed replica away, so that a new one can be created. They are kept for a while.</summary>
     /// <returns>Their new directory.</returns>
-    string SetAside();
+    /// <param name="isForGood">Only a user deletes it.</param>
+    string SetAside(bool isForGood);
 
     void Delete();
 }

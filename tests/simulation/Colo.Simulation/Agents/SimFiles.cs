@@ -121,7 +121,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
             new OpenedLineage(parts.Mutant.Wrap(new SimLineageStore(parts, Machine.Lineage!), parts), parts));
 
     /// <summary>The simulation never uses these files again, so it drops them.</summary>
-    public string SetAside()
+    public string SetAside(bool isForGood)
     {
         Forget();
         return "";

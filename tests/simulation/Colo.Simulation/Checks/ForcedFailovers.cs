@@ -110,7 +110,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>The secondary has closed an epoch. A resync target is equal now, although the record does not say so yet.</summary>
     public void Closed(string node)
     {
-        if (left.ContainsKey(node))
+        if (left.ContainsKey(node) || beforeResync.ContainsKey(node))
         {
             left[node] = new(world.Registers.Copy(), world.Registers.Now, MayHaveMore: true);
             beforeResync.Remove(node);

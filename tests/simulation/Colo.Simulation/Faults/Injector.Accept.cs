@@ -40,8 +40,12 @@ internal sealed partial class Injector
         });
     }
 
+    /// <summary>The primary must be open too. If its files are damaged, no copy would be left.</summary>
+    private bool AreBothOpen(Machine secondary) =>
+        CanDetach(secondary) && IsNewCopyInSync(secondary) && CanDetach(world.Machine(world.Arbiter.Record!.Primary));
+
     private void WhenInSync(Machine secondary, Func<bool> isAlsoMet, Action what) =>
-        When(() => CanDetach(secondary) && IsNewCopyInSync(secondary) && isAlsoMet(), AcceptStepTimeout, isMet =>
+        When(() => AreBothOpen(secondary) && isAlsoMet(), AcceptStepTimeout, isMet =>
         {
             if (isMet)
             {

@@ -99,6 +99,62 @@ public sealed class MovedCopyTests
             r => r.Status.Message.Contains($"{primary} is refused: it was in use", StringComparison.Ordinal), "the status names the copy");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_record_restored_from_before_a_move_does_not_hide_a_failover_to_the_new_copy(bool isNewCopyUp)
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        (string former, string replaced) = (volume.Record.Primary, volume.Record.Secondary);
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await ReplaceDeadSecondaryAsync(volume);
+        string current = volume.Record.Secondary;
+        await volume[former].KillAsync();
+        await volume.UntilAsync(r => r.Seen.Replicas.Any(v => v.IsPrimaryOf(2) && v.Serves), "the new copy serves");
+        await (isNewCopyUp ? Task.CompletedTask : volume[current].KillAsync());
+
+        await File.WriteAllBytesAsync(volume.Records.Path, backup);
+        volume.Volume = volume.Volume with { Status = null };
+        volume.Holders.Remove(current);
+        volume.Excluded.Clear();
+        await Task.WhenAll(volume[former].StartAsync(), volume[replaced].StartAsync());
+        await volume.RestartControlPlaneAsync();
+
+        await volume.UntilAsync(
+            r => r.Plan?.State == VolumeState.RecordLost && r.Status.Message.Contains(current, StringComparison.Ordinal),
+            "the status names the new copy");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_leftover_is_set_aside_only_if_the_primary_lacks_its_writes(bool isForced)
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        (string primary, string leftover) = (volume.Record.Primary, volume.Record.Secondary);
+        await ReplaceDeadSecondaryAsync(volume);
+        if (isForced)
+        {
+            string oldest = leftover;
+            leftover = volume.Record.Secondary;
+            await Task.WhenAll(volume[primary].KillAsync(), volume[leftover].KillAsync(), volume[oldest].StartAsync());
+            volume.Excluded.Clear();
+            await volume.UntilAsync(
+                r => r.Plan?.State == VolumeState.PrimaryLost && r.Seen.Replicas.Any(v => v.Node == oldest && v.Content.Length > 0),
+                "only the oldest copy answers");
+            await ForceAsync(volume);
+            await volume[primary].StartAsync();
+        }
+
+        await volume[leftover].StartAsync();
+        await volume.UntilAsync(r => r.Deleted.Contains(leftover), "the leftover is removed");
+
+        Directory.Exists(Path.Combine(volume[leftover].PoolDirectory, ".set-aside")).ShouldBe(isForced);
+        volume.Events.Any(e => e.Reason == VolumeEvent.ReplicaSetAside).ShouldBe(isForced);
+    }
+
     private static async Task ReplaceDeadSecondaryAsync(VolumeFixture volume)
     {
         string dead = volume.Record.Secondary;

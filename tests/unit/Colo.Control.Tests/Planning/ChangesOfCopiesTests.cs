@@ -34,6 +34,19 @@ public sealed class ChangesOfCopiesTests
         VolumePlanner.Plan(input with { Candidates = [A, B, C] }).State.ShouldBe(expected);
     }
 
+    [Theory]
+    [InlineData(false, VolumeState.SecondaryLost)]
+    [InlineData(true, VolumeState.Replacing)]
+    public void A_full_node_takes_the_secondary_if_it_holds_a_leftover_of_the_volume(bool hasLeftover, VolumeState expected)
+    {
+        NodeFacts full = C with { FreeVolumes = 0, Pools = C.Pools.ToDictionary(p => p.Key, p => p.Value with { FreeBytes = 0 }) };
+        VolumeInput input =
+            Given.Input(Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Given.Silent("node-b", 600));
+        ObservedReplica leftover = new("node-c", TimeSpan.Zero) { SizeBytes = hasLeftover ? input.Spec.Size.Bytes : 0 };
+
+        VolumePlanner.Plan(input with { Candidates = [A, B, full], Nodes = [.. input.Nodes, leftover] }).State.ShouldBe(expected);
+    }
+
     [Fact]
     public void A_copy_whose_node_is_gone_gets_another_node()
     {
