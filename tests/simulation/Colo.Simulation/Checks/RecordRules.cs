@@ -6,6 +6,9 @@ namespace Colo.Simulation.Checks;
 /// <summary>Invariants 1 and 8: checks every change of the volume record.</summary>
 internal sealed class RecordRules(Action<ViolationException> violated, Action<VolumeRecord> inSync, SimWorld world)
 {
+    /// <summary>The last record of the term before the current one.</summary>
+    private VolumeRecord? ofFormerTerm;
+
     /// <param name="before">The record that the product wrote last.</param>
     /// <param name="replaced">The stored record. After a fault it may be missing or outdated.</param>
     /// <param name="now">The new record.</param>
@@ -19,6 +22,14 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             return;
         }
 
+        if (replaced is null && now.Term == ofFormerTerm?.Term && IsUnused(before.Term))
+        {
+            // Only the lost record had that term, so the former one continues.
+            world.Coverage.Count("case:an unused term is lost with the record");
+            before = ofFormerTerm;
+        }
+
+        ofFormerTerm = now.Term > before.Term ? before : ofFormerTerm;
         if (now.Term < before.Term)
         {
             violated(new("1 terms never go back", $"{before} became {now}"));
@@ -38,4 +49,7 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             inSync(now);
         }
     }
+
+    private bool IsUnused(long term) =>
+        world.Promotions.Term < term && world.Machines.All(m => m.State is not { } state || state.HighestTerm < term);
 }
