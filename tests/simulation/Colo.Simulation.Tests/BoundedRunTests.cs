@@ -39,6 +39,10 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:a late update to InSync", "case:a late update to Stale", "case:the guest reads after a failed writeback",
         "case:the files of a detached pool are closed", "case:a detached pool returns while its files are open",
         "case:a copy that was once accepted is reverted",
+        "case:a primary is reverted to a hot snapshot", "case:a primary is reverted to a cold snapshot",
+        "case:a secondary is reverted to a hot snapshot", "case:a secondary is reverted to a cold snapshot",
+        "case:a reverted primary is attached after a failover", "case:a reverted primary is attached without a failover",
+        "case:a reverted copy restarts before its attach", "case:a reverted copy returns alone", "case:a replaced copy is promoted",
     ];
 
     private static readonly Lazy<Task<ToolResult>> FirstSeeds = new(() => Simulator.RunAsync("--seeds", "6", "--each"));

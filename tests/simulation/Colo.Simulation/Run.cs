@@ -27,14 +27,20 @@ internal sealed class Run
 
     private readonly SimWorld world;
     private readonly Injector injector;
+    private readonly List<Revert> reverts;
 
-    private Run(SimWorld world, Injector injector) => (this.world, this.injector) = (world, injector);
+    private Run(SimWorld world, IReadOnlyList<Fault> faults)
+    {
+        this.world = world;
+        injector = new(world, [.. faults.Where(f => !Schedule.IsRevert(f))]);
+        reverts = [.. faults.Where(Schedule.IsRevert).Select(f => new Revert(world, f))];
+    }
 
     public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
     {
         IReadOnlyList<Fault> faults = [.. Schedule.Of(seed, FaultPeriod).Where(f => !without.Contains(f.Number))];
         using SimWorld world = new(seed, mutant, live);
-        Run run = new(world, new(world, faults));
+        Run run = new(world, faults);
         string? failure = null;
         try
         {
@@ -59,6 +65,7 @@ internal sealed class Run
     {
         world.Start();
         injector.Begin();
+        reverts.ForEach(revert => revert.Begin());
         SimProcess watcher = world.NewProcess("watcher");
         world.Own(watcher, WatchAsync(watcher));
         world.Own(watcher, LookAsync(watcher));
@@ -71,30 +78,16 @@ internal sealed class Run
         injector.End();
         world.Users.Calm();
         world.Vms.Calm();
-
-        // A primary may need this long to notice that its secondary's machine has restarted.
-        await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
-        TimeSpan limit = world.Engine.Elapsed + Recovery;
-        Person person = new(world);
-        while (!IsProtected())
+        if (!await RecoverAsync(watcher, mayRefuse: true))
         {
-            await watcher.Time.DelayAsync(TimeSpan.FromMilliseconds(250));
-            if (person.MustDecide())
-            {
-                // The product has rejected the only copy as damaged, which is a correct result.
-                world.Coverage.Count("end:refused");
-                world.End();
-                return;
-            }
+            return;
+        }
 
-            await person.HelpAsync(watcher);
-
-            if (world.Engine.Elapsed > limit)
+        foreach (Revert revert in reverts)
+        {
+            await revert.RunAsync();
+            if (!await RecoverAsync(watcher, mayRefuse: false))
             {
-                world.Violated(new(
-                    "14 recovery",
-                    $"{Recovery.TotalSeconds} s after the last fault the volume is {world.Operator!.Situation}: "
-                    + $"{world.Arbiter.Record}"));
                 return;
             }
         }
@@ -107,6 +100,40 @@ internal sealed class Run
         }
 
         await QuiesceAsync(watcher);
+    }
+
+    /// <summary>Waits until the volume is Protected. Returns false if the run has ended.</summary>
+    /// <param name="mayRefuse">The faults may have damaged the only copy.</param>
+    private async Task<bool> RecoverAsync(SimProcess watcher, bool mayRefuse)
+    {
+        // A primary may need this long to notice that its secondary's machine has restarted.
+        await watcher.Time.DelayAsync(2 * SimNetwork.PeerSilence);
+        TimeSpan limit = world.Engine.Elapsed + Recovery;
+        Person person = new(world);
+        while (!IsProtected())
+        {
+            await watcher.Time.DelayAsync(TimeSpan.FromMilliseconds(250));
+            if (mayRefuse && person.MustDecide())
+            {
+                // The product has rejected the only copy as damaged, which is a correct result.
+                world.Coverage.Count("end:refused");
+                world.End();
+                return false;
+            }
+
+            await person.HelpAsync(watcher);
+
+            if (world.Engine.Elapsed > limit)
+            {
+                world.Violated(new(
+                    "14 recovery",
+                    $"{Recovery.TotalSeconds} s after the last fault the volume is {world.Operator!.Situation}: "
+                    + $"{world.Arbiter.Record}"));
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private bool IsProtected() =>

@@ -35,11 +35,26 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>Nodes whose writes a forced failover has discarded.</summary>
     private readonly HashSet<string> discarded = new(StringComparer.Ordinal);
     private readonly HashSet<string> remounted = new(StringComparer.Ordinal);
+
+    /// <summary>After a restore of the record: the nodes with acknowledged writes that <see cref="replacedCopy"/> lacks.</summary>
+    private readonly HashSet<string> newerCopies = new(StringComparer.Ordinal);
+    private string replacedCopy = "";
     private string served = "";
     private long forcedTerm;
 
     /// <summary>The user accepts data loss for a failover from this term.</summary>
     public void Accept(long ofTerm, bool asksForLatest) => accepted[ofTerm] = asksForLatest;
+
+    /// <summary>
+    /// A restored record calls a replaced copy InSync. The product cannot avoid its promotion while the newer copies are down. But it must
+    /// keep those, because no user has accepted the loss.
+    /// </summary>
+    public void MayPromoteReplaced(long ofTerm, Machine replaced, IEnumerable<Machine> newer)
+    {
+        Accept(ofTerm, asksForLatest: false);
+        replacedCopy = replaced.Node;
+        newerCopies.UnionWith(newer.Select(m => m.Node));
+    }
 
     /// <summary>
     /// With LatestWrite, a resync target serves its content from before the resync. The agent calls that its last checkpoint.
@@ -79,6 +94,8 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>A replica's files are about to be deleted. The volume itself is never deleted here.</summary>
     public void Deletes(Machine machine)
     {
+        RequireExpendable(machine, "deleted");
+
         // A primary whose creation failed has never served.
         if (world.Arbiter.Record is { } record && IsComplete(record, machine.Node)
             && (record.Primary != machine.Node || machine.State is { MayHoldData: true }))
@@ -105,6 +122,7 @@ internal sealed class ForcedFailovers(SimWorld world)
         discarded.Remove(node);
         alone.Remove(node);
         remounted.Remove(node);
+        newerCopies.Remove(node);
     }
 
     /// <summary>The secondary has closed an epoch. A resync target is equal now, although the record does not say so yet.</summary>
@@ -129,6 +147,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>A primary is about to write to a secondary that differs.</summary>
     public void ResyncBegins(Machine primary, Machine secondary, LineageReport? report)
     {
+        RequireExpendable(secondary, "overwritten");
         if (secondary.Medium is { } medium)
         {
             beforeResync.TryAdd(secondary.Node, Content.ValuesOf(medium.Content));
@@ -237,6 +256,15 @@ internal sealed class ForcedFailovers(SimWorld world)
         TimeSpan since =
             world.Promotions.PromotedAt > machine.Process!.UninformedUntil ? world.Promotions.PromotedAt : machine.Process.UninformedUntil;
         return term < forcedTerm && world.Engine.Elapsed - since < LongestOverlap;
+    }
+
+    private void RequireExpendable(Machine machine, string fate)
+    {
+        if (served == replacedCopy && newerCopies.Remove(machine.Node) && world.Intent.Resync != machine.Node)
+        {
+            world.Violated(new(
+                "10 a newer copy is kept", $"{machine.Node} has acknowledged writes that {served} lacks, and its copy is {fate}"));
+        }
     }
 
     private void MarkStale(string node, bool wasPrimary = false)

@@ -55,6 +55,12 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
             return;
         }
 
+        if (spec.Term == Term && machine.IsReverted && !machine.Lineage!.Record.Knows(world.Arbiter.Record.Content))
+        {
+            // The node repeats its promotion with an older copy. The record rejects that copy before it serves.
+            return;
+        }
+
         world.Sizes.Promoted(machine, served.LengthBytes);
         int[]? values = isRead ? Content.ValuesOf(disk) : null;
         bool isUnknown = world.Forced.IsUnknown(machine, spec.Term);

@@ -172,6 +172,21 @@ internal enum FaultKind
 
     /// <summary>A forced failover after an old record was restored.</summary>
     ForcedOverOldRecord,
+
+    /// <summary>The node returns, as after a power loss, with a snapshot that was taken while its agent ran.</summary>
+    PrimaryRevertedHot,
+    SecondaryRevertedHot,
+    SecondaryRevertedIntoResync,
+
+    /// <summary>The snapshot was taken while the agent was stopped. The other node may be down when this one returns.</summary>
+    PrimaryRevertedCold,
+    SecondaryRevertedCold,
+
+    /// <summary>The hot snapshot was taken among the other faults of the run, in any role.</summary>
+    RevertedToEarlySnapshot,
+
+    /// <summary>The record is restored to the time before a move to a third node. The replaced node returns before the primary.</summary>
+    RecordRestoredBeforeMove,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -5,9 +5,9 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Faults;
 
 /// <summary>Starts and stops machines and agents.</summary>
-internal sealed class Power(SimWorld world)
+internal sealed class Power(SimWorld world, string purpose = "power")
 {
-    private readonly Dice dice = world.NewDice("power");
+    private readonly Dice dice = world.NewDice(purpose);
 
     public void Kill(Machine machine)
     {

@@ -9,12 +9,21 @@ internal static class Schedule
     /// <summary>The coverage event at which a replica starts to grow its files.</summary>
     public const string GrowthBegins = "case:files grow";
 
+    /// <summary>Longer than an extent stays in the activity log.</summary>
+    public static readonly TimeSpan OldSnapshot = TimeSpan.FromSeconds(21);
+
     /// <summary>Time before the first fault. The volume is usually Protected by then.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(2);
 
     /// <summary>These have lasting effects, so a seed gets at most one.</summary>
     private static readonly FaultKind[] Forced =
         [FaultKind.ForcedOverUnreachable, FaultKind.ForcedDuringResync, FaultKind.ForcedOverOldRecord];
+
+    private static readonly FaultKind[] NodeReverts =
+    [
+        FaultKind.PrimaryRevertedHot, FaultKind.PrimaryRevertedHot, FaultKind.PrimaryRevertedCold, FaultKind.SecondaryRevertedHot,
+        FaultKind.SecondaryRevertedCold, FaultKind.SecondaryRevertedIntoResync, FaultKind.RevertedToEarlySnapshot,
+    ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
     private static readonly FaultKind[] Separate =
@@ -25,7 +34,7 @@ internal static class Schedule
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
-        FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted,
+        FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -52,6 +61,9 @@ internal static class Schedule
         "state:secondary Running->Done", "state:secondary Running->Failover", "situation:TakingOver", "action:AttachSecondary",
         "action:PrepareSecondary",
     ];
+
+    /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
+    public static bool IsRevert(Fault fault) => fault.Kind == FaultKind.RecordRestoredBeforeMove || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
     {
@@ -126,6 +138,7 @@ internal static class Schedule
         Add("pools detached over copies", detaches, FaultKind.PoolDetachedOverOlderCopy, length * 0.6, (1, 25), onAnyNode: true);
         double consents = seed % 1000 is (>= 110 and < 120) or (>= 400 and < 450) ? 1 : 0;
         Add("accepted disks", consents, FaultKind.AcceptedCopyReverted, length * 0.2, (10, 25));
+        AddReverts(seed, length, faults);
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
@@ -137,6 +150,34 @@ internal static class Schedule
                     faults.Max(f => f.Number) + 1, kind, onAnyNode ? own.Pick(nodes) : nodes[0], own.Between(Quiet, latest),
                     own.Between(TimeSpan.FromSeconds(seconds.Min), TimeSpan.FromSeconds(seconds.Max)), 1.0));
             }
+        }
+    }
+
+    /// <summary>The duration of a node's revert is the age of its snapshot.</summary>
+    private static void AddReverts(long seed, TimeSpan length, List<Fault> faults)
+    {
+        // QEMU and older agents store no sync points.
+        Profile profile = Profile.Of(seed);
+        if (!profile.KeepsLineage || !profile.CarriesCheckpoints || seed % 1000 is not ((>= 40 and < 80) or (>= 500 and < 700)))
+        {
+            return;
+        }
+
+        Dice dice = Dice.For(seed, "reverts");
+        for (int left = 3; left > 0; left--)
+        {
+            Add(dice.Pick(NodeReverts), dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(1)) + (dice.Chance(0.5) ? OldSnapshot : default));
+        }
+
+        if (profile.HasThirdNode)
+        {
+            Add(FaultKind.RecordRestoredBeforeMove, dice.Between(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(30)));
+        }
+
+        void Add(FaultKind kind, TimeSpan lasts)
+        {
+            Fault fault = new(faults.Max(f => f.Number) + 1, kind, dice.Pick(profile.Nodes), dice.Between(Quiet, length), lasts, 1.0);
+            faults.Add(kind == FaultKind.RevertedToEarlySnapshot ? fault : fault with { After = "the recovery", At = TimeSpan.Zero });
         }
     }
 

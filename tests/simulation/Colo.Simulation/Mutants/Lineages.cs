@@ -132,3 +132,9 @@ internal sealed class AnnouncesToAnyCopy(IReplicationLink inner) : WrappedLink(i
     public override ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token) =>
         base.AnnounceAsync(announcement with { Reported = null }, token);
 }
+
+/// <summary>Confirms a sync point without sending it.</summary>
+internal sealed class NoSyncPoints(IReplicationLink inner) : WrappedLink(inner)
+{
+    public override ValueTask<BlockStatus> StoreSyncPointAsync(long number) => new(BlockStatus.Ok);
+}

@@ -91,6 +91,13 @@ internal static class Planted
                     Base = default, Target = default } }
                 : report)),
         ["peers-map-ignored"] = () => new OnLink((link, _) => new MisreadLineage(link, report => report with { Dirty = null })),
+        ["sync-point-not-sent"] = () => new OnLink((link, _) => new NoSyncPoints(link)),
+        ["peers-sync-point-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report => report with
+        {
+            Record = report.Record with { SyncPoint = Math.Max(report.Record.SyncPoint, parts.Machine.Lineage!.Record.PeerSyncPoint) },
+        })),
+        ["recent-extents-ignored"] = () => new OnLink((link, _) => new MisreadLineage(link, report => report with { RecentExtents = [] })),
+        ["rejoin-not-recorded"] = () => new RejoinNotRecorded(),
         ["peers-life-ignored"] = () => new OnLink((link, parts) => new MisreadLineage(link, report =>
             report with { Record = report.Record with { Life = parts.Machine.Lineage!.Record.PeerLife } })),
     };
@@ -127,6 +134,20 @@ internal static class Planted
     {
         public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) =>
             new MisreadRecords(record, read => read with { Content = "" });
+    }
+
+    /// <summary>The record keeps the generation from before a restart of the primary.</summary>
+    private sealed class RejoinNotRecorded : Mutant
+    {
+        /// <summary>The first generation of a term follows a switchover or a resync, and not a rejoin.</summary>
+        private long recordedTerm;
+
+        public override IVolumeRecordStore WrapOfAgent(IVolumeRecordStore record) => new WrappedUpdates(record, (expected, next, ask) =>
+        {
+            bool isRejoin = next.Term == recordedTerm && expected.SecondaryState == SecondaryState.InSync;
+            recordedTerm = next.Content != expected.Content ? next.Term : recordedTerm;
+            return ask(isRejoin ? next with { Content = expected.Content } : next);
+        });
     }
 
     /// <summary>A copy that missed a growth does not grow when it takes over.</summary>

@@ -36,6 +36,8 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
     /// <summary>Simulates a restore from a backup.</summary>
     public void Restore(Dice which) => Stored = which.Pick(former);
 
+    public void Restore(VolumeRecord old) => Stored = old;
+
     public void Edit(Dice which) => Stored = which.Chance(0.5)
         ? Stored! with { Primary = Stored.Secondary, Secondary = Stored.Primary }
         : Stored! with { SecondaryState = Stored.SecondaryState == SecondaryState.InSync ? SecondaryState.Stale : SecondaryState.InSync };

@@ -1,0 +1,321 @@
+using Colo.Contracts;
+using Colo.Control;
+using Colo.Replication;
+using Colo.Simulation.Agents;
+using Colo.Simulation.Control;
+using Colo.Simulation.Engine;
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Faults;
+
+/// <summary>
+/// One fault that reverts a node or the record to a snapshot. The product survives that only with the help of the other copy. So these
+/// faults run one by one, after the volume has recovered from all others.
+/// </summary>
+internal sealed class Revert(SimWorld world, Fault fault)
+{
+    /// <summary>Enough for the longest resync, and for the activity log to cool.</summary>
+    private static readonly TimeSpan StepTimeout = TimeSpan.FromSeconds(40);
+
+    /// <summary>Short enough to find a resync in progress.</summary>
+    private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
+
+    private readonly Dice dice = world.NewDice($"revert {fault.Number}");
+    private readonly Power power = new(world, $"power of revert {fault.Number}");
+    private readonly SimProcess process = world.NewProcess("reverter");
+    private (Machine Machine, Backup Files)? snapshot;
+
+    private VolumeRecord Record => world.Arbiter.Record!;
+
+    private Machine Primary => world.Machine(Record.Primary);
+
+    private Machine Secondary => world.Machine(Record.Secondary);
+
+    private ServeState? Serving => Primary is { IsRunning: true } primary ? primary.Agent!.Volume.Primary?.Replica.ServeState : null;
+
+    private bool IsInSync => Record.SecondaryState == SecondaryState.InSync && Serving == ServeState.Replicating;
+
+    /// <summary>Called at the start of the run.</summary>
+    public void Begin()
+    {
+        if (fault.Kind == FaultKind.RevertedToEarlySnapshot)
+        {
+            world.Engine.After(fault.At, () =>
+            {
+                if (world.Machine(fault.Node) is { IsRunning: true, Uncovered: null } machine
+                    && machine.Agent!.Volume is { Primary: not null } or { Secondary: not null })
+                {
+                    TakeSnapshot(machine);
+                }
+            });
+        }
+    }
+
+    /// <summary>Called when the volume is Protected. Every node is running again when it returns.</summary>
+    public async Task RunAsync()
+    {
+        world.Trace.Log($"FAULT {fault}");
+        if (fault.Kind == FaultKind.RecordRestoredBeforeMove)
+        {
+            await RestoreRecordAsync();
+            return;
+        }
+
+        if (fault.Kind != FaultKind.RevertedToEarlySnapshot)
+        {
+            await TakeSnapshotAsync();
+            await AgeAsync();
+        }
+
+        if (snapshot is var (machine, files)
+            && await UntilAsync(() => machine == Primary ? IsInSync : Serving is ServeState.Replicating or ServeState.Degraded))
+        {
+            await RevertAsync(machine, files);
+        }
+
+        PauseGuests(false);
+    }
+
+    private async Task TakeSnapshotAsync()
+    {
+        if (dice.Chance(0.6))
+        {
+            await CoolAsync();
+        }
+
+        Machine machine = fault.Kind is FaultKind.PrimaryRevertedHot or FaultKind.PrimaryRevertedCold ? Primary : Secondary;
+        if (fault.Kind is FaultKind.PrimaryRevertedCold or FaultKind.SecondaryRevertedCold)
+        {
+            await StopAsync(machine);
+            TakeSnapshot(machine);
+            power.StartAgent(machine);
+        }
+        else if (fault.Kind != FaultKind.SecondaryRevertedIntoResync || await BeginResyncAsync(machine))
+        {
+            TakeSnapshot(machine);
+        }
+
+        machine.Disk.Slowness = TimeSpan.Zero;
+        PauseGuests(false);
+    }
+
+    private void TakeSnapshot(Machine machine)
+    {
+        snapshot = machine.BackUp() is { } files ? (machine, files) : null;
+        world.Trace.Log($"fault #{fault.Number} takes a snapshot of {machine.Node}");
+    }
+
+    private async Task<bool> BeginResyncAsync(Machine secondary)
+    {
+        PauseGuests(false);
+        if (dice.Chance(0.5))
+        {
+            world.Intent = world.Intent with { Resync = secondary.Node };
+        }
+        else
+        {
+            power.Kill(secondary);
+            await DelayAsync(1, 5);
+            power.StartAgent(secondary);
+        }
+
+        secondary.Disk.Slowness = PollPause;
+        await UntilAsync(IsResyncing);
+        await DelayAsync(0, 0.1);
+        return IsResyncing();
+
+        bool IsResyncing() => secondary.Lineage is { Record.Target.IsNone: false };
+    }
+
+    /// <summary>The guest writes. An old snapshot may also miss an outage, a restart of the primary or a failover.</summary>
+    private async Task AgeAsync()
+    {
+        world.Guests.Single(g => g.Node == Record.Primary).WriteBurst();
+        if (fault.Lasts < Schedule.OldSnapshot)
+        {
+            await process.Time.DelayAsync(fault.Lasts);
+            return;
+        }
+
+        Task aged = process.Time.DelayAsync(fault.Lasts);
+        await DelayAsync(1, 3);
+        switch (await UntilAsync(() => IsInSync) ? dice.Below(6) : -1)
+        {
+            case 0:
+                world.Network.Break(Record.Primary, Record.Secondary);
+                break;
+            case 1:
+                await RestartAsync(Primary);
+                break;
+            case 2 or 3:
+                RequestPromotion();
+                break;
+        }
+
+        await DelayAsync(1, 3);
+        if (dice.Chance(0.6))
+        {
+            await CoolAsync();
+        }
+
+        await aged;
+    }
+
+    private async Task RevertAsync(Machine machine, Backup files)
+    {
+        (bool isCold, bool isPrimary, long term) = (files.State.Clean, machine == Primary, Record.Term);
+        string what = $"a {(isPrimary ? "primary" : "secondary")} is reverted to a {(isCold ? "cold" : "hot")} snapshot";
+        world.Trace.Log($"{machine.Node}: {what}");
+        world.Coverage.Count($"fault:{fault.Kind}");
+        world.Coverage.Count($"case:{what}");
+        Machine other = isPrimary ? Secondary : Primary;
+        power.Off(machine);
+        machine.PutBack(files);
+        (machine.HasLostWrites, machine.IsReverted) = (!isCold, true);
+
+        // The record alone must reject a cold snapshot.
+        bool isAlone = isCold && dice.Chance(0.5);
+        if (isAlone)
+        {
+            world.Coverage.Count("case:a reverted copy returns alone");
+            (dice.Chance(0.5) ? power.Kill : (Action<Machine>)power.Off)(other);
+        }
+        else if (dice.Chance(0.4))
+        {
+            // Long enough for a failover, or for the primary to degrade.
+            await DelayAsync(4, 12);
+        }
+
+        long attaches = machine.Attaches;
+        power.On(machine);
+        for (int left = dice.Chance(0.5) ? 1 + dice.Below(4) : 0; left > 0; left--)
+        {
+            await DelayAsync(0, dice.Pick([0.002, 0.02]));
+            world.Coverage.Count($"case:a reverted copy restarts {(machine.Attaches == attaches ? "before" : "after")} its attach");
+            await RestartAsync(machine);
+        }
+
+        if (!isPrimary && !isAlone && dice.Chance(0.4))
+        {
+            // An idle primary may not have noticed the loss of its secondary yet.
+            RequestPromotion();
+        }
+
+        if (isAlone)
+        {
+            PauseGuests(false);
+            await DelayAsync(10, 30);
+            power.On(other);
+            power.StartAgent(other);
+        }
+
+        await UntilAsync(() => machine.Attaches > attaches);
+        machine.IsReverted = false;
+        if (isPrimary)
+        {
+            world.Coverage.Count($"case:a reverted primary is attached {(Record.Term > term ? "after" : "without")} a failover");
+        }
+    }
+
+    /// <summary>Everything stops, and the record returns to the time before a move. The replaced node starts before the primary.</summary>
+    private async Task RestoreRecordAsync()
+    {
+        (VolumeRecord old, Machine primary, Machine replaced) = (Record, Primary, Secondary);
+        power.Kill(replaced);
+        world.Excluded.Add(replaced.Node);
+        await UntilAsync(() => IsInSync && Secondary != replaced);
+        await DelayAsync(1, 3);
+        world.Excluded.Clear();
+        if (!IsInSync || Secondary == replaced || Record.Term != old.Term)
+        {
+            power.StartAgent(replaced);
+            return;
+        }
+
+        Machine third = Secondary;
+        world.Coverage.Count($"fault:{fault.Kind}");
+        world.Operator!.Process.Kill();
+        power.Kill(primary);
+        power.Kill(third);
+
+        // The updates in flight arrive before the restore.
+        await DelayAsync(1, 2);
+        world.Arbiter.Restore(old);
+        world.Forced.MayPromoteReplaced(old.Term, replaced, newer: [primary, third]);
+        world.Operator = SimOperator.Start(world);
+        power.StartAgent(replaced);
+        await (dice.Chance(0.5) ? DelayAsync(5, 15) : Task.CompletedTask);
+        power.StartAgent(third);
+        if (dice.Chance(0.5))
+        {
+            // Stands in for replaceAfter.
+            world.Excluded.Add(primary.Node);
+        }
+
+        await process.Time.DelayAsync(fault.Lasts);
+        world.Coverage.Count($"case:a replaced copy is {(Primary == replaced ? "" : "not ")}promoted");
+        world.Excluded.Clear();
+        power.StartAgent(primary);
+        await DelayAsync(5, 10);
+    }
+
+    /// <summary>A simulated disk has at most two extents. While the guest writes, the activity log covers any snapshot.</summary>
+    private async Task CoolAsync()
+    {
+        PauseGuests(true);
+        await UntilAsync(() => Primary.Lineage is { Activity.Count: 0 });
+    }
+
+    private void RequestPromotion() => world.Intent = dice.Chance(0.5)
+        ? world.Intent with { SwitchOverTo = Record.Secondary }
+        : world.Intent with { Failover = new FailoverRequest(Record.Term) };
+
+    private async Task RestartAsync(Machine machine)
+    {
+        switch (dice.Below(3))
+        {
+            case 0:
+                await StopAsync(machine);
+                break;
+            case 1:
+                power.Kill(machine);
+                break;
+            default:
+                power.Off(machine);
+                power.On(machine);
+                break;
+        }
+
+        power.StartAgent(machine);
+    }
+
+    private async Task StopAsync(Machine machine)
+    {
+        SimAgent agent = machine.Agent!;
+        Task stopped = agent.ShutDownAsync();
+        world.Own(agent.Process, stopped);
+        await UntilAsync(() => stopped.IsCompleted || agent.Process.IsDead);
+        power.Kill(machine);
+    }
+
+    private void PauseGuests(bool isPaused)
+    {
+        foreach (Guests.Guest guest in world.Guests)
+        {
+            guest.IsPaused = isPaused;
+        }
+    }
+
+    private Task DelayAsync(double minSeconds, double maxSeconds) =>
+        process.Time.DelayAsync(dice.Between(TimeSpan.FromSeconds(minSeconds), TimeSpan.FromSeconds(maxSeconds)));
+
+    private async Task<bool> UntilAsync(Func<bool> isMet)
+    {
+        for (TimeSpan limit = world.Engine.Elapsed + StepTimeout; !isMet() && world.Engine.Elapsed < limit;)
+        {
+            await process.Time.DelayAsync(PollPause);
+        }
+
+        return isMet();
+    }
+}
