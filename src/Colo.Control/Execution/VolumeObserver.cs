@@ -106,6 +106,11 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return ToReplica(now.Single(s => s.Node == node), pool);
     }
 
+    /// <summary>True if the record is gone, or older than a revision that was seen. False if it cannot be read.</summary>
+    internal async Task<bool> IsRecordOlderAsync(long reportedRevision, CancellationToken token) =>
+        await ReadRecordAsync(token) is (var record, null)
+        && (record is null || record.Revision < Math.Max(reportedRevision, NewestRecord?.Revision ?? 0));
+
     /// <summary>Never polls. A poll could overtake the stream, and a node without a replica would not answer it.</summary>
     private async Task<IReadOnlyList<ObservedFront>> LookAtFrontsAsync(CancellationToken token)
     {

@@ -12,6 +12,9 @@ namespace Colo.Control;
 public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordStore store, ReconcilerOptions options, TimeProvider time)
 {
     private static readonly TimeSpan FirstBackoff = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>How often the record is read during a call that needs it. Most calls end sooner, and cost no read.</summary>
+    private static readonly TimeSpan RecordCheck = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
@@ -246,7 +249,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     /// <summary>
     /// Cancels the call if a failover or a reopen may be due: its agent or pool is unavailable for the heartbeat timeout, or the primary
-    /// reports a fault that the plan did not know.
+    /// reports a fault that the plan did not know. Also cancels a call that waits for a record that only the next reconcile can repair.
     /// </summary>
     private async Task<ActionOutcome> DoWhileAnsweringAsync(
         ActionExecutor executor, VolumeAction action, VolumeObservation seen, ReplicatedVolumeSpec spec, CancellationToken token)
@@ -254,6 +257,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         using CancellationTokenSource call = CancellationTokenSource.CreateLinkedTokenSource(token);
         TimeSpan timeout = spec.Failover.HeartbeatTimeout.Value;
         long start = time.GetTimestamp();
+        long recordReadAt = start;
         Task<ActionOutcome> work = executor.DoAsync(action, seen, call.Token);
         while (await Task.WhenAny(work, Task.Delay(SilenceCheck, time, token)) != work && ActionExecutor.NodeOf(action) is { } node)
         {
@@ -268,6 +272,17 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
                 await call.CancelAsync();
                 return await AbandonedAsync(
                     work, isNewFault ? $"{node} cannot serve: {called.Error}" : $"{node} does not answer, or its pool hangs");
+            }
+
+            if (action is VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary
+                && time.GetElapsedTime(recordReadAt) >= RecordCheck)
+            {
+                recordReadAt = time.GetTimestamp();
+                if (await observer.IsRecordOlderAsync(called.RecordRevision, token))
+                {
+                    await call.CancelAsync();
+                    return await AbandonedAsync(work, "the record was lost or restored during the call");
+                }
             }
         }
 

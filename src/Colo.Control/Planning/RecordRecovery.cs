@@ -104,7 +104,9 @@ internal static class RecordRecovery
         if (silent.Length > 0 && secondary is null && !(primaries is [var alone] && HasNewestCopy(input, alone))
             && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
-            return Search(input, $"{reason}. Waiting for {string.Join(", ", silent)}, which may hold the newest copy");
+            string advice = replicas.Length == 0 ? ""
+                : $". `{input.FailoverCommand} --force --accept-data-loss {input.Uid}` continues with the newest reachable copy";
+            return Search(input, $"{reason}. Waiting for {string.Join(", ", silent)}, which may hold the newest copy{advice}");
         }
 
         if (primaries is not [var primary])

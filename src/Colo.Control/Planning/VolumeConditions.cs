@@ -7,7 +7,7 @@ public static class VolumeConditions
     public static VolumePhase PhaseOf(VolumeState state, VolumeRecord? record, ObservedReplica? primary)
     {
         // A volume is provisioning until it is first in sync. After that it counts as degraded.
-        bool isNew = record is null or { Term: 1, SecondaryState: SecondaryState.Syncing or SecondaryState.None };
+        bool isNew = record is null or { Term: 1, Content.Length: 0, SecondaryState: SecondaryState.Syncing or SecondaryState.None };
         VolumePhase notYet = isNew ? VolumePhase.Provisioning : VolumePhase.Degraded;
         return state switch
         {

@@ -173,7 +173,8 @@ public sealed record VolumeRequests
 
     private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<SettledRequest> unreadable)
     {
-        if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || ofTerm <= 0)
+        // A volume whose record is lost has term 0, and only a forced failover is possible.
+        if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || (ofTerm == 0 && acceptedUid is null))
         {
             unreadable.Add(new(RequestVerb.Failover, false,
                 $"{RequestAnnotation.Failover}: expected the current term (status.term), not '{term}'"));

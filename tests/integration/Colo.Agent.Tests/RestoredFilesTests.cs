@@ -243,6 +243,19 @@ public sealed class RestoredFilesTests : IAsyncLifetime
         (await agent.StatusAsync("v")).State.ShouldBe(ReplicaState.WaitingArbiter);
     }
 
+    [Fact]
+    public async Task A_record_with_a_newer_term_fences_the_primary_although_its_revision_is_lower()
+    {
+        VolumeRecord seen = Record.Read()!;
+        Record.TryReplace(seen, seen with { Revision = 50, Initialized = true }).Done.ShouldBeTrue();
+        await Eventually.TrueAsync(async () => (await agent.StatusAsync("v")).RecordRevision > seen.Revision, "it has read the record");
+
+        File.Delete(Record.Path);
+        Record.TryCreate(seen with { Term = 102, Primary = "b" }).Done.ShouldBeTrue();
+
+        await Eventually.TrueAsync(async () => (await agent.StatusAsync("v")).State == ReplicaState.Fenced, "it is fenced");
+    }
+
     private void ReplaceDisk()
     {
         File.Copy(Disk, Disk + ".copy");

@@ -165,10 +165,7 @@ public class ResyncTests
         await other.B.KillAsync();
         string here = Path.GetDirectoryName(pair.B.DiskPath(uid))!;
         string there = Path.GetDirectoryName(other.B.DiskPath(uid))!;
-        foreach (string file in new[] { "lineage.state", "lineage.map", "lineage.seen" })
-        {
-            File.Copy(Path.Combine(there, file), Path.Combine(here, file), overwrite: true);
-        }
+        File.Copy(Path.Combine(there, "lineage.state"), Path.Combine(here, "lineage.state"), overwrite: true);
 
         await pair.B.StartAsync();
         await Eventually.TrueAsync(

@@ -12,14 +12,29 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
     /// <summary>After a vain wait, errors pass at once until there was none for this long. Otherwise each one would wait again.</summary>
     private static readonly TimeSpan ErrorMemory = TimeSpan.FromMinutes(1);
 
+    /// <summary>Pause before a write that found the pool full is repeated. Space often returns sooner than a failover.</summary>
+    private static readonly TimeSpan NoSpacePause = TimeSpan.FromSeconds(1);
+
     private readonly Lock guard = new();
     private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? last;
 
     public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
 
+    /// <summary>Pauses, and returns true if a write that found the pool full may be repeated on the same link.</summary>
+    public async Task<bool> MayRepeatAsync(PrimaryLink failing, FrontRequest request, BlockStatus error)
+    {
+        if (error != BlockStatus.NoSpace || !request.IsChange || (request.Flags & RequestFlags.ForceUnitAccess) != 0)
+        {
+            return false;
+        }
+
+        Task<bool> isCured = IsCuredAsync(failing);
+        return await Task.WhenAny(isCured, Task.Delay(NoSpacePause, time)) != isCured;
+    }
+
     /// <summary>
-    /// Returns true if the link ended in time, so that the request is repeated. It is never repeated on the same link, because a second
-    /// flush can succeed although the first one lost data.
+    /// Returns true if the link ended in time, so that the request is repeated. A flush is never repeated on the same link, because a
+    /// second one can succeed although the first one lost data.
     /// </summary>
     public Task<bool> IsCuredAsync(PrimaryLink failing)
     {

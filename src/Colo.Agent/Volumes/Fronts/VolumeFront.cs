@@ -132,7 +132,8 @@ internal sealed partial class VolumeFront : IVolumeFront
                 }
 
                 // An answer counts only while its link lasts. So every acknowledged change is counted before the next link is checked.
-                if (!current.HasEnded && (!DiskErrorHold.Holds(status) || !await errors.IsCuredAsync(current)))
+                if (!current.HasEnded && (!DiskErrorHold.Holds(status)
+                    || !(await errors.MayRepeatAsync(current, request, status) || await errors.IsCuredAsync(current))))
                 {
                     return status;
                 }

@@ -125,11 +125,12 @@ internal sealed partial class GuestFront : IClientDevice
         return SendWhenPreparedAsync(attempt.Request);
     }
 
-    /// <summary>Only another node can cure the error. A primary reports a lost write once, so a second flush would succeed there.</summary>
+    /// <summary>Only another node can cure a failed flush. A primary reports a lost write once, so a second one would succeed.</summary>
     private async ValueTask<BlockStatus> HoldAsync(FrontRequest request, PrimaryLink failing, BlockStatus error)
     {
         int age = ages.Begin();
-        bool isCured = await errors.IsCuredAsync(failing) && (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node;
+        bool isCured = await errors.MayRepeatAsync(failing, request, error)
+            || (await errors.IsCuredAsync(failing) && (await WaitForLinkAsync(request.IsChange))?.Cache.Node != failing.Cache.Node);
         ages.End(age);
         request.Extents?.Clear();
         return isCured ? await SendWhenPreparedAsync(request) : error;

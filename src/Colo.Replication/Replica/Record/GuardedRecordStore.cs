@@ -94,7 +94,9 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
                     $"{Location} holds record {record.RecordId}. This replica belongs to record {known.RecordId}");
             }
 
-            if (record.Revision < known.RecordRevision)
+            // A record that was rebuilt without this node may have a lower revision. Its term must still fence a former primary.
+            bool isReplaced = known.Spec.Role == Role.Primary && record.Term > known.HighestTerm && record.Primary != node;
+            if (record.Revision < known.RecordRevision && !isReplaced)
             {
                 throw new InvalidDataException(
                     $"{Location} holds revision {record.Revision} of the record. This node has seen revision {known.RecordRevision}: "

@@ -251,6 +251,18 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         await disks["b"].ShouldHoldAsync(0xaa);
     }
 
+    [Fact]
+    public async Task A_write_that_finds_the_pool_full_for_a_moment_succeeds()
+    {
+        await using VolumeFront front = await ConnectedAsync();
+        int attempts = 0;
+        disks["a"].Fault = (_, _) => Interlocked.Increment(ref attempts) <= 2 ? BlockStatus.NoSpace : BlockStatus.Ok;
+
+        (await CompletedAsync(front.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+
+        await disks["a"].ShouldHoldAsync(0xaa);
+    }
+
     [Theory]
     [InlineData(SecondaryState.Stale, 0, 29)]
     [InlineData(SecondaryState.InSync, 30, 600)]

@@ -204,6 +204,22 @@ public sealed class RecordTests
     }
 
     [Fact]
+    public async Task A_call_that_waits_for_a_lost_record_is_cancelled_so_that_the_record_is_rebuilt()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        await volume.UntilProtectedAsync();
+        ReconcileRequest request = new(volume.Volume, VolumeIntent.None with { Resync = volume.Record.Secondary });
+        VolumeReconciler reconciler = volume.NewReconciler();
+        ReconcileDecision decision =
+            await reconciler.PlanAsync(request, await reconciler.ObserveAsync(request, CancellationToken.None), CancellationToken.None);
+        File.Delete(volume.Records.Path);
+
+        VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
+
+        outcome.Events.ShouldContain(e => e.Message.Contains("the record was lost or restored", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_restored_record_whose_revision_has_caught_up_is_detected_by_its_term()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();

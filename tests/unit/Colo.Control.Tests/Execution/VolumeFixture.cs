@@ -193,7 +193,7 @@ internal sealed class VolumeFixture : IAsyncDisposable
     private ReconcilerOptions Options =>
         new() { Arbiter = ArbiterLocation.InDirectory(group.ArbiterDirectory), DeadNodeGrace = DeadNodeGrace };
 
-    private VolumeReconciler NewReconciler() =>
+    public VolumeReconciler NewReconciler() =>
         new(Uid, new WithFronts(Watcher, Fronts), new WatchedRecord(Records, () => RecordChanged), Options, TimeProvider.System);
 
     private NodeFacts Facts(string node)
