@@ -17,6 +17,18 @@ public sealed class FailoverRequestTests
         wrong.Unreadable.ShouldHaveSingleItem().Message.ShouldContain("LatestWrite or LastCheckpoint, not 'Yesterday'");
     }
 
+    [Fact]
+    public void A_forced_failover_is_accepted_for_a_volume_whose_record_is_lost()
+    {
+        Dictionary<string, string> annotations = new(StringComparer.Ordinal)
+        {
+            [RequestAnnotation.Failover] = "0", [RequestAnnotation.AcceptDataLoss] = "uid",
+        };
+
+        VolumeRequests.Read(annotations, DateTimeOffset.UnixEpoch, new Dictionary<RequestVerb, PendingRequest>())
+            .Failover.ShouldNotBeNull().ForceUid.ShouldBe("uid");
+    }
+
     private static VolumeRequests Read(string? point)
     {
         Dictionary<string, string> annotations = new(StringComparer.Ordinal) { [RequestAnnotation.Failover] = "3" };
