@@ -10,7 +10,8 @@ internal sealed class ReportBytes(Func<int> agents)
     private long all;
 
     public static long Of(VolumeStatus status) =>
-        status.CalculateSize() + ReportLimits.StatusOverheadBytes + (status.FormerContents.Count * StringOverheadBytes);
+        status.CalculateSize() + ReportLimits.StatusOverheadBytes
+        + ((status.FormerContents.Count + (3 * status.FormerPeers.Count)) * StringOverheadBytes);
 
     /// <exception cref="InvalidDataException">A limit would be exceeded. The total is unchanged.</exception>
     public void Change(long before, long after)

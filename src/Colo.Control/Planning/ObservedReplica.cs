@@ -96,6 +96,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>While detached or resyncing: the generation ID of the complete content. Empty: unknown or none.</summary>
     public string Content { get; init; } = "";
 
+    public long ContentSyncPoint { get; init; }
+
+    public IReadOnlyList<FormerPeer> FormerPeers { get; init; } = [];
+
     /// <summary>A resync has begun on this secondary, and no complete content is left.</summary>
     public bool IsPartlyFilled => this is { Role: not Role.Primary, State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 
@@ -191,6 +195,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         RejectsSecondary = status.RejectsSecondary,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
+        ContentSyncPoint = status.ContentSyncPoint,
+        FormerPeers = status.FormerPeers,
         FormerContents = status.FormerContents,
         KeepsCheckpoint = status.HasWithoutCheckpoints ? !status.WithoutCheckpoints : null,
         IsVmDiskReadOnly = status.HasReadOnlyVmDisk ? status.ReadOnlyVmDisk : null,

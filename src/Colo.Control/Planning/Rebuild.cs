@@ -49,11 +49,13 @@ internal static class Rebuild
             : new(RebuildStep.Fill, $"{node} gets a full resync. Until it ends, only {primary.Node} has a complete copy");
     }
 
-    /// <summary>False: the known generation IDs show that the primary's content does not descend from the secondary's.</summary>
+    /// <summary>False: the generations or sync points show that the primary's content does not descend from the secondary's.</summary>
     public static bool Descends(ObservedReplica primary, ObservedReplica secondary)
     {
         string? latest = secondary.Content.Length > 0 ? secondary.Content : secondary.FormerContents.FirstOrDefault();
-        return latest is null || primary.Content.Length == 0 || latest == primary.Content || primary.FormerContents.Contains(latest);
+        bool wasReverted = primary.FormerPeers.Any(peer => peer.Node == secondary.Node && peer.SyncPoint < secondary.ContentSyncPoint);
+        return !wasReverted
+            && (latest is null || primary.Content.Length == 0 || latest == primary.Content || primary.FormerContents.Contains(latest));
     }
 
     public static VolumeAction[] Actions(

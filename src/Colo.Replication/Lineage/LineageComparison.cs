@@ -19,6 +19,9 @@ public sealed record LineageDecision(LineageVerdict Verdict, string Reason);
 /// </summary>
 public static class LineageComparison
 {
+    internal const string Advice = "Nothing on it is overwritten. Request a resync of that node to discard its writes, "
+        + "or force a failover to it to keep them and discard those that only the primary has";
+
     /// <param name="forcedTerm">The term of the last forced failover to the primary, in which the user accepted data loss.</param>
     public static LineageDecision Compare(LineageRecord primary, LineageRecord secondary, Term forcedTerm = default)
     {
@@ -31,6 +34,16 @@ public static class LineageComparison
         {
             // A former primary whose last rejoin was interrupted. It has written nothing since.
             secondary = secondary with { Current = secondary.BeforeRejoin };
+        }
+
+        bool isDiscarded = secondary.Term < Math.Max(forcedTerm.Value, primary.ForcedTerm);
+        if (secondary is { Current.IsNone: false, Target.IsNone: false } && !IsKnown(primary, secondary.Target))
+        {
+            // Its disk and its history are partly those of the other primary. Only the content from before that resync could serve.
+            return !IsRelated(primary, secondary) ? Unknown(primary, secondary)
+                : secondary.BeforeResync is [{ IsNone: false } kept, ..] && !IsKnown(primary, kept) && !isDiscarded
+                    ? Unrelated($"it keeps generation {kept}, which this primary never had. {Advice}")
+                : new(LineageVerdict.Full, $"it was being resynced to the unknown generation {secondary.Target}");
         }
 
         // A secondary that has erased its generation is at least as new as its previous one.
@@ -49,21 +62,12 @@ public static class LineageComparison
                 : Unknown(primary, secondary);
         }
 
-        if (HasOwnWrites(primary, secondary) && secondary.Term >= Math.Max(forcedTerm.Value, primary.ForcedTerm))
+        if (HasOwnWrites(primary, secondary) && !isDiscarded)
         {
             // An ordinary failover never supersedes such writes. So the record that allowed this one was restored or edited.
             return Unrelated(
                 $"it {(secondary.ServedAlone ? "served alone" : "was in use")} under term {secondary.Term} "
-                + "and may have acknowledged writes that this primary lacks, and no forced failover discarded them. "
-                + "Nothing on it is overwritten. Request a resync of that node to discard its writes, "
-                + "or force a failover to it to keep them");
-        }
-
-        if (!secondary.Target.IsNone && !IsKnown(primary, secondary.Target))
-        {
-            return IsRelated(primary, secondary)
-                ? Older(primary, secondary, $"it was being resynced to the unknown generation {secondary.Target}")
-                : Unknown(primary, secondary);
+                + $"and may have acknowledged writes that this primary lacks, and no forced failover discarded them. {Advice}");
         }
 
         if (secondary.Current == primary.Current || secondary.Current == primary.BeforeRejoin)

@@ -65,6 +65,9 @@ public sealed record LineageRecord
     /// <summary>The generation and the history from before the last resync. The announcement replaces both.</summary>
     public IReadOnlyList<GenerationId> BeforeResync { get; init; } = [];
 
+    /// <summary><see cref="PeerSyncPoint"/> from before that resync.</summary>
+    public long SyncPointBeforeResync { get; init; }
+
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
@@ -107,10 +110,14 @@ public sealed record LineageRecord
             && History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
                 .Any(id => !id.IsNone && id.ToString() == recordedContent));
 
-    internal bool WasNeverComplete => this is { Current.IsNone: true, History.Count: 0 } or { Target.IsNone: false, HadContent: false };
+    /// <summary>The other copy had at least this sync point when this one's complete content was last written.</summary>
+    internal long CompleteAt => Target.IsNone ? PeerSyncPoint : SyncPointBeforeResync;
 
     /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
     internal GenerationId MapStart => !Base.IsNone ? Base : !BeforeRejoin.IsNone ? BeforeRejoin : Current;
+
+    /// <summary>The last sync point that this content has in common with the copy on that node. 0 if unknown.</summary>
+    internal long SyncPointWith(string node) => node == PeerNode ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;
 
     /// <summary>True if the copy on that node is older than this one remembers it, because it was reverted to a snapshot.</summary>
     internal bool HasSeenNewer(string node, LineageRecord other) => node == PeerNode && other.SyncPoint < PeerSyncPoint;
@@ -143,6 +150,9 @@ public sealed record LineageRecord
         return next with { History = next.Bounded([.. announcement.History.Union(History).Where(id => id != Current)]) };
     }
 
+    internal LineageRecord LeavePeer() =>
+        this with { Copies = [.. Copies.Select(c => c.Node == PeerNode ? c with { LeftAt = SyncPoint } : c)] };
+
     internal LineageRecord WithCopy(string node, GenerationId content) =>
         this with { Copies = [new(node, content), .. Copies.Where(c => c.Node != node).Take(MaxCopies - 1)] };
 
@@ -165,7 +175,8 @@ public sealed record LineageRecord
     }
 }
 
-public readonly record struct OtherCopy(string Node, GenerationId Content);
+/// <param name="LeftAt">The sync point at which another node took its place, or 0.</param>
+public readonly record struct OtherCopy(string Node, GenerationId Content, long LeftAt = 0);
 
 /// <summary>A secondary's report to the primary that attaches it.</summary>
 /// <param name="Dirty">Grains that may differ from its generation, because it wrote them as a primary. Null if there are none.</param>

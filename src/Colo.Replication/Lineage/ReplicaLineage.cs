@@ -280,7 +280,7 @@ public sealed class ReplicaLineage
         AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
     {
         bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode;
-        LineageRecord next = record with
+        LineageRecord next = (peerNode == record.PeerNode ? record : record.LeavePeer()) with
         {
             Attached = true,
             HasNewLife = false,
@@ -398,6 +398,7 @@ public sealed class ReplicaLineage
             BeforeResync = announcement.IsEqual ? []
                 : record.Target.IsNone ? [record.Current, .. record.History.Take(LineageRecord.MaxHistory)]
                 : record.BeforeResync,
+            SyncPointBeforeResync = record.CompleteAt,
             Base = default,
             Attached = false,
             ServedAlone = false,

@@ -60,8 +60,11 @@ public sealed partial class PrimaryReplica
         }
 
         LineageRecord own = lineage.Record;
-        bool isReverted = own.SyncPoint > 0 && peer.Record.HasSeenNewer(options.Node, own);
-        if (isReverted && IsWorthKeeping(peer.Record, own))
+        LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
+        long common = own.SyncPointWith(link.PeerNode);
+        bool isReverted = common > 0 && common < peer.Record.PeerSyncPoint;
+        bool isDiscarded = peer.Record.Term < Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
+        if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
         {
             // The secondary may lie, so this node must also have lost its cache. The volume record rejects a snapshot of a closed copy.
             if (isRecordedInSync && own.HasNewLife)
@@ -70,16 +73,13 @@ public sealed partial class PrimaryReplica
                 await StoreLineageAsync(lineage.NoteRolledBackAsync());
             }
 
-            throw new ReplicationException(
-                ReplicationFault.Unrelated,
-                $"the primary on {options.Node} was restored from an old copy (sync point {own.SyncPoint} instead of "
-                + $"{peer.Record.PeerSyncPoint}), so {link.PeerNode} has writes that it lacks. "
-                + $"Force a failover to {link.PeerNode} to keep them, or request a resync of that node to discard them");
+            found = found.Verdict == LineageVerdict.Unrelated ? found : new(
+                LineageVerdict.Unrelated,
+                $"it has writes that the primary lacks, because the primary was restored from an old copy. {LineageComparison.Advice}");
         }
 
         bool isPeerReverted = peer.Record.IsRolledBack || (peer.StoresSyncPoints && own.HasSeenNewer(link.PeerNode, peer.Record));
         IReadOnlyList<int> suspects = own.SuspectsWith(peer);
-        LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
         bool lostWrites = peer.Record.Life != own.PeerLife;
         return found.Verdict switch
         {
@@ -104,9 +104,9 @@ public sealed partial class PrimaryReplica
         };
     }
 
-    /// <summary>False if the other copy was never complete, or if a user has given up its writes in a forced failover.</summary>
-    private bool IsWorthKeeping(LineageRecord peer, LineageRecord own) =>
-        !peer.WasNeverComplete && peer.Term >= Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
+    /// <summary>A primary stores a new guest before its secondary does. So this reveals even a young snapshot.</summary>
+    private static bool HasForgottenGuest(LineageRecord own, LineageRecord peer) =>
+        own.HasNewLife && peer.Term == own.Term && own.Guests.With(peer.Guests) != own.Guests.With(default);
 
     private bool IsUnchangedSinceBase(LineageReport peer) =>
         lineage is { DirtyBytes: 0, Record: { ServedAlone: false, AtRisk.Count: 0 } own }

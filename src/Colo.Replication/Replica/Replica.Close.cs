@@ -37,17 +37,16 @@ public sealed partial class Replica
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
 
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
+                bool hasOwnWrites = request.SetAside || lineage is { Record.ServedAlone: true };
                 string? reason = record is null ? null
                     : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
-                    : request.SetAside || lineage is { Record.ServedAlone: true } ? "it may be the only copy with some acknowledged writes"
+                    : hasOwnWrites ? "it may be the only copy with some acknowledged writes"
                     : fault;
                 if (reason is not null)
                 {
-                    // Only a restored or edited record replaces a degraded primary without a forced failover, so without consent.
-                    await SetAsideAsync(
-                        reason,
-                        isForGood: record!.Secondary != environment.NodeName
-                            && lineage is { Record: { ServedAlone: true } own } && own.Term >= record.RollbackTerm);
+                    // Without a forced failover or a requested resync, no user has given up those writes.
+                    bool isGivenUp = record!.Secondary == environment.NodeName || lineage?.Record.Term < record.RollbackTerm;
+                    await SetAsideAsync(reason, isForGood: hasOwnWrites && !isGivenUp);
                     return;
                 }
             }

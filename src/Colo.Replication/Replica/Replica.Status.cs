@@ -109,5 +109,9 @@ public sealed partial class Replica
             : [record.Current];
         status.Content = generations[0].IsNone ? "" : generations[0].ToString();
         status.FormerContents.AddRange(generations.Skip(1).Select(id => id.ToString()));
+        status.ContentSyncPoint = status.Connected || status.Content.Length == 0 ? 0 : record.CompleteAt;
+        status.FormerPeers.AddRange(record.Copies.Where(copy => !status.Connected || copy.Node != record.PeerNode)
+            .Select(copy => new FormerPeer { Node = copy.Node, SyncPoint = record.SyncPointWith(copy.Node) })
+            .Where(peer => peer.SyncPoint > 0));
     }
 }

@@ -38,7 +38,11 @@ public sealed partial class SecondaryReplica
         }
     }
 
-    public LineageReport? ReportLineage() => lineage is null ? null : lineage.Report() with { CheckpointSequence = CheckpointSequence };
+    public LineageReport? ReportLineage() => lineage?.Report() is not { } report ? null : report with
+    {
+        CheckpointSequence = CheckpointSequence,
+        Record = HoldsOlder ? report.Record : report.Record with { BeforeResync = [], SyncPointBeforeResync = 0 },
+    };
 
     /// <summary>Stores what the primary knows about its guests. It is durable on return.</summary>
     public ValueTask AddGuestsAsync(GuestHistory guests)

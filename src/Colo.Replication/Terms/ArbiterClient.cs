@@ -95,12 +95,15 @@ internal sealed class ArbiterClient(
 
     /// <summary>
     /// Raises the revision. An update that a former process of this primary has sent may still be on its way. It
-    /// then fails its compare-and-swap. If this copy has served degraded, an InSync can only be an edit, and is reverted.
+    /// then fails its compare-and-swap. If this copy has served degraded, an InSync is an edit, and is reverted. With a new life it may
+    /// instead be a snapshot from before the end of the resync. The attach then decides.
     /// </summary>
     public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) => ChangeAsync(
         null,
         record => record.Secondary.Length > 0,
-        record => record.SecondaryState == SecondaryState.InSync && lineage is { Record.ServedAlone: true } ? MakeStale(record) : record,
+        record => record.SecondaryState == SecondaryState.InSync && lineage is { Record: { ServedAlone: true, HasNewLife: false } }
+            ? MakeStale(record)
+            : record,
         token);
 
     /// <summary>Reads the record once, and reverts an InSync that this primary did not write. No answer counts as Recorded.</summary>

@@ -200,9 +200,61 @@ public sealed class SnapshotTests
         }
         else
         {
-            (await Should.ThrowAsync<ReplicationException>(() => pair.SyncAsync(pair.B, pair.A))).Message.ShouldContain("failover to a");
+            (await Should.ThrowAsync<ReplicationException>(() => pair.SyncAsync(pair.B, pair.A))).Message.ShouldContain("force a failover");
             pair.A.Disk.Content.ShouldHold(Offset, 4096, Newer);
         }
+    }
+
+    [Fact]
+    public async Task A_primary_reverted_to_before_a_resync_overwrites_the_half_copied_secondary()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await WriteAsync(pair);
+        Snapshot old = new(pair.A);
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Auto, link => link.Gate = (op, _) => op == "write" ? Task.Delay(-1) : Task.CompletedTask);
+        await old.RevertAsync(pair);
+        await pair.OpenPrimaryAsync(pair.A);
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        ShouldHaveTheWrite(pair);
+    }
+
+    [Fact]
+    public async Task A_primary_reverted_to_the_middle_of_a_resync_lets_its_secondary_take_over()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        TaskCompletionSource taken = new();
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Full, link => link.Gate = (op, _) => op == "flush" ? taken.Task : Task.CompletedTask);
+        Snapshot old = new(pair.A);
+        taken.SetResult();
+        (await pair.A.Primary.ResyncCompletion).ShouldBeTrue();
+        await WriteAsync(pair);
+        await old.RevertAsync(pair);
+
+        await Should.ThrowAsync<ReplicationException>(() => RejoinAsync(pair));
+
+        (pair.A.Primary.FailoverReason, pair.Arbiter.Record.SecondaryState).ShouldBe((PrimaryReplica.OlderCopy, SecondaryState.InSync));
+    }
+
+    [Fact]
+    public async Task A_primary_reverted_to_before_a_new_guest_lets_its_secondary_take_over()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        Snapshot old = new(pair.A);
+        GuestHistory newer = new(null, null, Token: 2);
+        await pair.B.Secondary.AddGuestsAsync(newer);
+        await old.RevertAsync(pair);
+
+        await Should.ThrowAsync<ReplicationException>(() => RejoinAsync(pair));
+
+        (pair.A.Primary.FailoverReason, pair.B.Store.Record.Guests).ShouldBe((PrimaryReplica.OlderCopy, newer));
     }
 
     [Fact]

@@ -88,11 +88,11 @@ internal static class LineageJson
         : throw new JsonException("a guest needs a node name of limited length and a ticket");
 
     private static IReadOnlyList<StoredCopy> ToStored(IReadOnlyList<OtherCopy> copies) =>
-        [.. copies.Select(c => new StoredCopy(c.Node, c.Content.Value))];
+        [.. copies.Select(c => new StoredCopy(c.Node, c.Content.Value, c.LeftAt))];
 
     private static IReadOnlyList<OtherCopy> FromStored(IReadOnlyList<StoredCopy> copies) =>
         copies.All(c => c is { Node.Length: <= MaxNameLength })
-            ? [.. copies.Select(c => new OtherCopy(c.Node, new(c.Content)))]
+            ? [.. copies.Select(c => new OtherCopy(c.Node, new(c.Content), c.LeftAt))]
             : throw new JsonException("the node name of a copy is missing or too long");
 
     private static StoredLineage ToStored(LineageRecord lineage) => new()
@@ -124,6 +124,7 @@ internal static class LineageJson
         PeerNode = lineage.PeerNode,
         PeerLife = lineage.PeerLife,
         PeerSyncPoint = lineage.PeerSyncPoint,
+        SyncPointBeforeResync = lineage.SyncPointBeforeResync,
         BeforeRejoin = lineage.BeforeRejoin.Value,
         BeforeResync = [.. lineage.BeforeResync.Select(id => id.Value)],
         Writes = lineage.Writes,
@@ -158,6 +159,7 @@ internal static class LineageJson
             PeerNode = lineage.PeerNode,
             PeerLife = lineage.PeerLife,
             PeerSyncPoint = lineage.PeerSyncPoint,
+            SyncPointBeforeResync = lineage.SyncPointBeforeResync,
             BeforeRejoin = new(lineage.BeforeRejoin),
             BeforeResync = [.. (lineage.BeforeResync ?? []).Select(id => new GenerationId(id))],
             Writes = lineage.Writes,
@@ -237,6 +239,8 @@ internal sealed record StoredLineage
 
     public IReadOnlyList<Guid>? BeforeResync { get; init; }
 
+    public long SyncPointBeforeResync { get; init; }
+
     /// <summary>Only in a report.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<int>? RecentExtents { get; init; }
@@ -244,7 +248,7 @@ internal sealed record StoredLineage
     public long Writes { get; init; }
 }
 
-internal sealed record StoredCopy(string Node, Guid Content);
+internal sealed record StoredCopy(string Node, Guid Content, long LeftAt = 0);
 
 internal sealed record StoredAnnouncement(
     long Term, Guid From, Guid To, bool IsEqual, string PrimaryNode, long PrimaryWrites,

@@ -90,6 +90,13 @@ internal sealed class Revert(SimWorld world, Fault fault)
             TakeSnapshot(machine);
             power.StartAgent(machine);
         }
+        else if (fault.Kind == FaultKind.PrimaryRevertedHot && world.NewDice($"resync of revert {fault.Number}").Chance(0.4))
+        {
+            Machine target = Secondary;
+            world.Coverage.Count($"case:a snapshot of the primary is {(await BeginResyncAsync(target) ? "" : "not ")}taken in a resync");
+            TakeSnapshot(machine);
+            target.Disk.Slowness = TimeSpan.Zero;
+        }
         else if (fault.Kind != FaultKind.SecondaryRevertedIntoResync || await BeginResyncAsync(machine))
         {
             TakeSnapshot(machine);

@@ -38,4 +38,29 @@ public sealed class SnapshotTests
         await volume.UntilAsync(r => volume.Intent.SwitchOverTo is null && r.Status.Phase == VolumePhase.Protected, "it has switched over");
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
+
+    [Fact]
+    public async Task A_newer_copy_is_kept_for_good_if_it_was_replaced_while_a_reverted_primary_served()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume =
+            await VolumeFixture.StartAsync(nodes: 3, canLosePower: true, arguments: ["--takeover-timeout", "1s"]);
+        await volume.UntilProtectedAsync();
+        (string reverted, string newer) = (volume.Record.Primary, volume.Record.Secondary);
+        await volume.PoolOf(reverted).TakeSnapshotAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        await volume[reverted].TerminateAsync();
+        await volume[newer].KillAsync();
+        await volume.PoolOf(reverted).RevertAsync();
+        Directory.Delete(volume[reverted].BufferDirectory, recursive: true);
+        await volume[reverted].StartAsync();
+        volume.Excluded.Add(newer);
+        await volume.UntilAsync(r => volume.Record.Secondary != newer && r.Status.Phase == VolumePhase.Protected, "it is replaced");
+
+        await volume[newer].StartAsync();
+        await volume.UntilAsync(r => r.Deleted.Contains(newer), "the leftover is removed");
+
+        volume.Events.ShouldContain(e => e.Reason == VolumeEvent.ReplicaSetAside);
+        Directory.GetDirectories(Path.Combine(volume[newer].PoolDirectory, ".set-aside"), "kept-*").ShouldHaveSingleItem();
+    }
 }
