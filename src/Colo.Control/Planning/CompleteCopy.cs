@@ -19,7 +19,8 @@ internal static class CompleteCopy
         }
 
         foreach (ObservedReplica other in input.Nodes.Where(
-            n => n.Node != record.Primary && n.Node != record.Secondary && n.Content.Length > 0 && IsUsable(n)))
+            n => n.Node != record.Primary && n.Node != record.Secondary && n.Content.Length > 0 && IsUsable(n)
+                && !ReportTrust.IsStranger(input, n.Node)))
         {
             newest = newest is null || other.IsNewerThan(newest) ? other : newest;
         }

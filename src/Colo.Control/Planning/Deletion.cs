@@ -29,10 +29,12 @@ internal static class Deletion
 {
     public static VolumePlan Plan(VolumeInput input)
     {
-        DeletionProgress progress = new([.. input.Nodes.Select(n => new NodeDeletion(n.Node, StateOf(n, input.DeadNodeGrace)))]);
+        // A stranger could fail its call for ever.
+        ObservedReplica[] nodes = [.. input.Nodes.Where(n => !ReportTrust.IsStranger(input, n.Node))];
+        DeletionProgress progress = new([.. nodes.Select(n => new NodeDeletion(n.Node, StateOf(n, input.DeadNodeGrace)))]);
         List<VolumeAction> actions =
         [
-            .. input.Nodes.Where(n => n.Answers)
+            .. nodes.Where(n => n.Answers)
                 .Select(n => new VolumeAction.DeleteReplica(n.Node, Math.Max(input.Record?.Term ?? 1, n.Term), Record: null)),
         ];
         if (input.Record is not null && !progress.Waiting.Any())

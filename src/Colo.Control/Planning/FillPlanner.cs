@@ -24,7 +24,8 @@ internal static class FillPlanner
         FillState[] reported = [.. input.Nodes.Where(n => ReportTrust.MayBeNamed(input, n.Node)).Select(n => n.Fill)];
         return recorded.FirstOrDefault(f => f.State == FillState.Complete)
             ?? (reported.Contains(FillState.Complete) ? new() { State = FillState.Complete }
-                : recorded.Length > 0 || reported.Contains(FillState.Pending) ? new VolumeFill()
+                : recorded is [var latest, ..] ? latest.Restarted()
+                : reported.Contains(FillState.Pending) ? new VolumeFill()
                 : null);
     }
 

@@ -96,7 +96,7 @@ public static class Replacement
 
     public static IEnumerable<VolumeAction> Leftovers(VolumeInput input, VolumeRecord record) =>
         from node in input.Nodes
-        where node.Answers && node.Node != record.Primary && node.Node != record.Secondary
+        where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && node.Node != record.Secondary
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)
         select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)
         {

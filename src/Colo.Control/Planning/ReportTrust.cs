@@ -33,6 +33,10 @@ public static class ReportTrust
         input.TrustedNodes.Contains(node)
         || (input.KnownRecord is { } known ? known.Names(node) : input.Holders.Count == 0 || input.Holders.Contains(node));
 
+    /// <summary>Only its own report says that the node has a copy.</summary>
+    internal static bool IsStranger(VolumeInput input, string node) =>
+        input.Holders.Count > 0 && !input.Holders.Contains(node) && !MayBeNamed(input, node);
+
     /// <summary>The recorded secondary needs more than its own report to become the primary of a rebuilt record.</summary>
     internal static bool MayBePrimary(VolumeInput input, string node)
     {

@@ -106,7 +106,8 @@ public sealed partial class PrimaryReplica
 
     /// <summary>A primary stores a new guest before its secondary does. So this reveals even a young snapshot.</summary>
     private static bool HasForgottenGuest(LineageRecord own, LineageRecord peer) =>
-        own.HasNewLife && peer.Term == own.Term && own.Guests.With(peer.Guests) != own.Guests.With(default);
+        own is { HasNewLife: true, SyncPoint: > 0 } && peer.Term == own.Term
+        && own.Guests.With(peer.Guests) != own.Guests.With(default);
 
     private bool IsUnchangedSinceBase(LineageReport peer) =>
         lineage is { DirtyBytes: 0, Record: { ServedAlone: false, AtRisk.Count: 0 } own }

@@ -41,12 +41,11 @@ public sealed partial class Replica
                 string? reason = record is null ? null
                     : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
                     : hasOwnWrites ? "it may be the only copy with some acknowledged writes"
-                    : fault;
+                    : fault ?? (lineage is null && files.HasDisk ? "it is closed, so its content was not compared" : null);
                 if (reason is not null)
                 {
-                    // Without a forced failover or a requested resync, no user has given up those writes.
-                    bool isGivenUp = record!.Secondary == environment.NodeName || lineage?.Record.Term < record.RollbackTerm;
-                    await SetAsideAsync(reason, isForGood: hasOwnWrites && !isGivenUp);
+                    // A copy that the record names is rebuilt because it is damaged, or at a user's request.
+                    await SetAsideAsync(reason, isForGood: hasOwnWrites && record!.Secondary != environment.NodeName);
                     return;
                 }
             }

@@ -18,6 +18,9 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
     private readonly Lock guard = new();
     private (PrimaryLink Link, Task<bool> IsCured, long LastErrorAt)? last;
 
+    /// <summary>The last wait that ended in an error. One that outlived a repeated write does not count.</summary>
+    private volatile Task<bool>? vain;
+
     public static bool Holds(BlockStatus status) => status is BlockStatus.IoError or BlockStatus.NoSpace;
 
     /// <summary>Pauses, and returns true if a write that found the pool full may be repeated on the same link.</summary>
@@ -28,19 +31,29 @@ internal sealed class DiskErrorHold(Func<Task<bool>> mayFailOverAsync, TimeProvi
             return false;
         }
 
-        Task<bool> isCured = IsCuredAsync(failing);
-        return await Task.WhenAny(isCured, Task.Delay(NoSpacePause, time)) != isCured;
+        Task<bool> isCured = Wait(failing);
+        bool hasEnded = await Task.WhenAny(isCured, Task.Delay(NoSpacePause, time)) == isCured;
+        vain = hasEnded ? isCured : vain;
+        return !hasEnded;
     }
 
     /// <summary>
     /// Returns true if the link ended in time, so that the request is repeated. A flush is never repeated on the same link, because a
     /// second one can succeed although the first one lost data.
     /// </summary>
-    public Task<bool> IsCuredAsync(PrimaryLink failing)
+    public async Task<bool> IsCuredAsync(PrimaryLink failing)
+    {
+        Task<bool> isCured = Wait(failing);
+        vain = isCured;
+        return await isCured;
+    }
+
+    private Task<bool> Wait(PrimaryLink failing)
     {
         lock (guard)
         {
             Task<bool> isCured = last is { } known && known.Link == failing && time.GetElapsedTime(known.LastErrorAt) < ErrorMemory
+                && (!known.IsCured.IsCompleted || known.IsCured == vain)
                 ? known.IsCured
                 : WaitForCureAsync(failing);
             last = (failing, isCured, time.GetTimestamp());

@@ -48,8 +48,10 @@ internal sealed record PrimaryCache(string Node, string Life, string RecoveredLi
 
     /// <summary>The lives reveal only a loss in the latest step. But they also work with an older agent, or a lost lineage.</summary>
     public bool HasWritesOf(PrimaryCache former) =>
-        (Losses is not { } now || former.Losses is not { } before || now.HasWritesOf(before))
-        && (Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites);
+        !HasGivenUpWritesSince(former) && (Node == former.Node ? former.Life == Life || former.Life == RecoveredLife : !MayMissWrites);
+
+    /// <summary>Unlike the lives, this holds across any number of steps.</summary>
+    public bool HasGivenUpWritesSince(PrimaryCache former) => Losses is { } now && former.Losses is { } before && !now.HasWritesOf(before);
 
     /// <summary>True if a user has accepted a disk since the former link, so that even flushed writes may be lost.</summary>
     public bool WasAcceptedSince(PrimaryCache former) =>

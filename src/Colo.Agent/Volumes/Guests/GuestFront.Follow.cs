@@ -37,7 +37,7 @@ internal sealed partial class GuestFront
         GuestExportName name = GuestExportName.Parse(client.ExportName);
         PrimaryCache? former = endpoint.Node.Notes?.Find(endpoint.Volume.Uid, name.Token);
         PrimaryLink link = await endpoint.ConnectAsync(primary, id, name.Purpose, name.AsNewConnection, token);
-        bool mayLackWrites = former is not null && (link.Cache.WasAcceptedSince(former) || !link.Cache.HasWritesOf(former));
+        bool mayLackWrites = former is not null && (link.Cache.WasAcceptedSince(former) || link.Cache.HasGivenUpWritesSince(former));
         if (mayLackWrites)
         {
             // The next link decides, because only a link that resumes waits until the primary has recovered its writes.
@@ -160,7 +160,9 @@ internal sealed partial class GuestFront
     {
         // It is unknown whether a guest had flushed on its former connection.
         PrimaryCache before = former.Noted ?? former.Link.Cache;
-        bool mayHaveUnflushed = former.Noted is not null || unflushed.Exist || endpoint.Unflushed.Exist;
+        bool mayLackWrites = former.Noted is not null
+            ? next.Link.Cache.HasGivenUpWritesSince(before)
+            : (unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(before);
         if (next.Link.Cache.IsSuperseded)
         {
             Fail("another guest has replaced it: one with a higher fencing token, or one that connected later on another node and wrote");
@@ -169,7 +171,7 @@ internal sealed partial class GuestFront
         {
             Fail("acknowledged writes may be lost, because a user has accepted a disk with accept-disk");
         }
-        else if (mayHaveUnflushed && !next.Link.Cache.HasWritesOf(before))
+        else if (mayLackWrites)
         {
             Fail($"writes that were not flushed may be lost, because the disk on {next.Primary.Node} lost power or failed");
         }

@@ -48,6 +48,25 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
+    public void A_leftover_is_not_judged_while_it_opens()
+    {
+        VolumeRecord record = Given.Record(SecondaryState.InSync);
+        ObservedReplica opening = new("node-c", TimeSpan.Zero) { State = ReplicaState.Faulted, IsOpening = true };
+
+        Replacement.Leftovers(Given.Input(record, Given.Primary(), opening), record).ShouldBeEmpty();
+    }
+
+    [Fact]
+    public void A_node_that_only_claims_a_copy_does_not_hold_up_a_deletion()
+    {
+        ObservedReplica stranger = new("node-x", TimeSpan.Zero) { State = ReplicaState.Prepared, RecordRevision = 99 };
+        VolumeInput input = Given.Input(Given.Record(SecondaryState.InSync), Given.Primary(), stranger);
+
+        VolumePlanner.Plan(input with { Holders = ["node-a"], Intent = new() { Delete = true } })
+            .Actions.OfType<VolumeAction.DeleteReplica>().ShouldAllBe(delete => delete.Node != "node-x");
+    }
+
+    [Fact]
     public void A_copy_whose_node_is_gone_gets_another_node()
     {
         VolumePlan plan = Plan([A, C], Given.Record(SecondaryState.Stale), Given.Primary(stage: ReplicaState.Degraded), Gone);
