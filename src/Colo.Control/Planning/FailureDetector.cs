@@ -48,7 +48,7 @@ public static class FailureDetector
     {
         // A faulted copy cannot be promoted. It follows the rules for faults, which also reopen both copies if both lost power.
         if (primary is not { Answers: true, Role: Role.Secondary, MayMissWrites: true, State: not ReplicaState.Faulted }
-            || former is not { MayMissWrites: false }
+            || former is not { MayMissWrites: false } || former.IsSecondaryOf(record.Term)
             || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
         {
             return null;

@@ -32,7 +32,7 @@ public static class LineageComparison
 
         if (!secondary.BeforeRejoin.IsNone && !IsKnown(primary, secondary.Current))
         {
-            // A former primary whose last rejoin was interrupted. It has written nothing since.
+            // A former primary that began a generation and never served under it.
             secondary = secondary with { Current = secondary.BeforeRejoin };
         }
 

@@ -30,7 +30,7 @@ public sealed record LineageRecord
     public GenerationId Target { get; init; }
 
     /// <summary>
-    /// The generation before the last rejoin, until the secondary has confirmed the new one. Both name the same content. Otherwise none.
+    /// The generation before a rejoin or a new term, until the new one is confirmed or written to. Both name the same content.
     /// </summary>
     public GenerationId BeforeRejoin { get; init; }
 

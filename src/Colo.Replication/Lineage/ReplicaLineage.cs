@@ -215,7 +215,7 @@ public sealed class ReplicaLineage
             {
                 Term = term.Value,
                 Base = next.MapStart,
-                BeforeRejoin = default,
+                BeforeRejoin = next.BeforeRejoin.IsNone ? next.Current : next.BeforeRejoin,
                 PeerLife = "",
                 AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
             };
@@ -256,7 +256,9 @@ public sealed class ReplicaLineage
         map.BeginAttachment();
         if (!record.Attached)
         {
-            await (record.ServedAlone ? ValueTask.CompletedTask : WriteAsync(record with { ServedAlone = true }));
+            await (record is { ServedAlone: true, BeforeRejoin.IsNone: true }
+                ? ValueTask.CompletedTask
+                : WriteAsync(record with { ServedAlone = true, BeforeRejoin = default }));
             return;
         }
 
@@ -295,7 +297,11 @@ public sealed class ReplicaLineage
         IReadOnlyList<int> suspects = record.SuspectsWith(peer);
         if (plan == AttachPlan.Rejoin)
         {
-            if (peer is not null && record is { Base.IsNone: true, BeforeRejoin.IsNone: true })
+            if (peer is null)
+            {
+                next = next with { BeforeRejoin = default };
+            }
+            else if (record is { Base.IsNone: true, BeforeRejoin.IsNone: true })
             {
                 // The volume record will name this generation. So it rejects any snapshot from before the restart, without a peer.
                 next = next.Begin(newGeneration()) with { BeforeRejoin = record.Current };

@@ -38,6 +38,8 @@ internal sealed class Attachment(IReplicationLink link, ResyncDecision decision,
 
     public AttachMode Mode { get; } = decision.Mode;
 
+    public AttachPlan Plan { get; } = decision.Plan;
+
     /// <summary>True if both sides keep a lineage, so the secondary knows its generation.</summary>
     public bool KnowsContent { get; } = lineage is not null && decision.Peer is not null;
 

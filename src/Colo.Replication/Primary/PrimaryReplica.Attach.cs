@@ -122,6 +122,12 @@ public sealed partial class PrimaryReplica
         {
             // This must follow the switch to Replicating. Only from then on is every acknowledged write on both disks.
             await (lineage?.TryEndAsync(added.Number) ?? new(true));
+            if (added.Plan == AttachPlan.Equal && !await TryOutdateSnapshotsAsync(added))
+            {
+                SyncPointFailed(added, BlockStatus.IoError);
+                throw new ReplicationException(ReplicationFault.Failed, $"the secondary was lost during the attach: {serve.Reason}");
+            }
+
             await RecordInSyncAtOnceAsync(added, token);
         }
         else

@@ -32,6 +32,9 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>
     private bool IsRecovering => lineage is { Record.MayMissWrites: true };
 
+    /// <summary>Only the secondary can tell a power loss from a revert to a snapshot.</summary>
+    private bool MayBeReverted => serve.State == ServeState.Waiting && lineage is { Record: { HasNewLife: true, Attached: true } };
+
     private bool MayMissWrites => IsRecovering || HasFailedFlush;
 
     private bool IsRecordedInSync => records.Current is { SecondaryState: SecondaryState.InSync };
@@ -154,9 +157,7 @@ public sealed partial class PrimaryReplica
     /// <param name="from">The wait ends in any other state.</param>
     private async Task WaitForTakeoverAsync(ServeState from)
     {
-        // Only the secondary can tell a power loss from a revert to a snapshot.
-        bool mayBeReverted = from == ServeState.Waiting && lineage is { Record: { HasNewLife: true, Attached: true } };
-        if (!(MayMissWrites || mayBeReverted) || !IsRecordedInSync || serve.State != from)
+        if (!(MayMissWrites || MayBeReverted) || !IsRecordedInSync || serve.State != from)
         {
             return;
         }

@@ -174,7 +174,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
             throw Refused("the primary's disk failed a flush, so only the secondary has every write. Fail over to the secondary");
         }
 
-        if (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering)
+        if (MayBeReverted || (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering))
         {
             throw Refused("the primary lost power and is still recovering writes from the secondary. Detach the secondary after that");
         }

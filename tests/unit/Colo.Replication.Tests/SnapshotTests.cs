@@ -91,6 +91,7 @@ public sealed class SnapshotTests
             "the attach has timed out");
 
         (reverted.ServeState, reverted.FailoverReason).ShouldBe((ServeState.Waiting, PrimaryReplica.MissesWrites));
+        await Should.ThrowAsync<ReplicationException>(async () => await reverted.DetachSecondaryAsync(reverted.Term));
     }
 
     [Theory]
@@ -241,6 +242,22 @@ public sealed class SnapshotTests
         await Should.ThrowAsync<ReplicationException>(() => RejoinAsync(pair));
 
         (pair.A.Primary.FailoverReason, pair.Arbiter.Record.SecondaryState).ShouldBe((PrimaryReplica.OlderCopy, SecondaryState.InSync));
+    }
+
+    [Fact]
+    public async Task A_degraded_primary_that_began_a_term_without_serving_has_no_writes_of_its_own()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        MemoryLineageStore old = pair.A.Store.AfterPowerLoss();
+        await pair.SyncAsync(pair.A, pair.B);
+        ReplicaLineage reverted = await ReplicaLineage.OpenAsync(old, LineagePair.LengthBytes, "another life");
+
+        await reverted.BeginTermAsync(new(3));
+        await pair.B.Lineage.BeginTermAsync(new(4));
+
+        LineageComparison.Compare(pair.B.Lineage.Record, reverted.Record).Verdict.ShouldBe(LineageVerdict.Full);
     }
 
     [Fact]

@@ -187,6 +187,9 @@ internal enum FaultKind
 
     /// <summary>The record is restored to the time before a move to a third node. The replaced node returns before the primary.</summary>
     RecordRestoredBeforeMove,
+
+    /// <summary>Both nodes fail during a resync without a lineage. The user forces a failover to the half-copied disk.</summary>
+    ForcedToHalfCopiedDisk,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -12,7 +12,8 @@ internal sealed class FileDamage(SimWorld world)
 
     /// <summary>True if no other copy has every write. The product cannot survive damage to this one.</summary>
     public bool IsOnlyCopy(Machine machine) =>
-        world.Arbiter.Record is not { } record || (record.Primary == machine.Node && record.SecondaryState != SecondaryState.InSync);
+        world.Arbiter.Record is not { } record || (record.Primary == machine.Node && (record.SecondaryState != SecondaryState.InSync
+            || world.Machine(record.Secondary).Lineage?.Record.Knows(record.Content) == false));
 
     /// <summary>True if the record names it as primary or as InSync secondary.</summary>
     public bool IsReliedOn(Machine machine) => world.Arbiter.Record is { } record

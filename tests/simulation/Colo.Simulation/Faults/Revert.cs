@@ -61,6 +61,12 @@ internal sealed class Revert(SimWorld world, Fault fault)
             return;
         }
 
+        if (fault.Kind == FaultKind.ForcedToHalfCopiedDisk)
+        {
+            await ForceToHalfCopiedAsync();
+            return;
+        }
+
         if (fault.Kind != FaultKind.RevertedToEarlySnapshot)
         {
             await TakeSnapshotAsync();
@@ -264,6 +270,38 @@ internal sealed class Revert(SimWorld world, Fault fault)
         world.Excluded.Clear();
         power.StartAgent(primary);
         await DelayAsync(5, 10);
+    }
+
+    private async Task ForceToHalfCopiedAsync()
+    {
+        (Machine primary, Machine secondary) = (Primary, Secondary);
+        power.Kill(secondary);
+        await DelayAsync(5, 10);
+        power.StartAgent(secondary);
+        secondary.Disk.Slowness = PollPause;
+        await UntilAsync(IsHalfCopied);
+        await DelayAsync(0.02, 0.05);
+        secondary.Disk.Slowness = TimeSpan.Zero;
+        if (!IsHalfCopied())
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        power.Kill(primary);
+        power.Off(secondary);
+        power.On(secondary);
+        await DelayAsync(4, 5);
+        world.Forced.Accept(Record.Term, asksForLatest: true);
+        world.Intent = world.Intent with
+        {
+            Failover = new FailoverRequest(Record.Term, RecoveryPoint.LatestWrite, SimWorld.Uid, AcceptDataLoss: true),
+        };
+        await process.Time.DelayAsync(fault.Lasts);
+        world.Intent = world.Intent with { Failover = null };
+        power.StartAgent(primary);
+
+        bool IsHalfCopied() => secondary.Lineage is { Record.Target.IsNone: false };
     }
 
     /// <summary>A simulated disk has at most two extents. While the guest writes, the activity log covers any snapshot.</summary>

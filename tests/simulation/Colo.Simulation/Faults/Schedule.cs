@@ -35,6 +35,7 @@ internal static class Schedule
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
+        FaultKind.ForcedToHalfCopiedDisk,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -63,7 +64,8 @@ internal static class Schedule
     ];
 
     /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
-    public static bool IsRevert(Fault fault) => fault.Kind == FaultKind.RecordRestoredBeforeMove || NodeReverts.Contains(fault.Kind);
+    public static bool IsRevert(Fault fault) =>
+        fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
     {
@@ -156,14 +158,24 @@ internal static class Schedule
     /// <summary>The duration of a node's revert is the age of its snapshot.</summary>
     private static void AddReverts(long seed, TimeSpan length, List<Fault> faults)
     {
-        // QEMU and older agents store no sync points.
-        Profile profile = Profile.Of(seed);
-        if (!profile.KeepsLineage || !profile.CarriesCheckpoints || seed % 1000 is not ((>= 40 and < 80) or (>= 500 and < 700)))
+        if (seed % 1000 is not ((>= 40 and < 80) or (>= 500 and < 700)))
         {
             return;
         }
 
+        Profile profile = Profile.Of(seed);
         Dice dice = Dice.For(seed, "reverts");
+        if (!profile.KeepsLineage)
+        {
+            Add(FaultKind.ForcedToHalfCopiedDisk, TimeSpan.FromSeconds(15));
+        }
+
+        // QEMU and older agents store no sync points.
+        if (!profile.KeepsLineage || !profile.CarriesCheckpoints)
+        {
+            return;
+        }
+
         for (int left = 3; left > 0; left--)
         {
             Add(dice.Pick(NodeReverts), dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(1)) + (dice.Chance(0.5) ? OldSnapshot : default));
