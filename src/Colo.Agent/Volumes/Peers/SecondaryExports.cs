@@ -35,17 +35,20 @@ public sealed record SecondaryExports(NbdExport Target, NbdExport? Plain, NbdExp
                 TakesOver = false,
             })
         {
-            Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), new ChecksumDevice(secondary.Disk))
+            Checksums = new NbdExport(ReplicationExports.ChecksumsOf(name), new ChecksumDevice(ForVerify()))
             {
                 Access = access,
                 TakesOver = false,
             },
-            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true))
+            Repairs = new NbdExport(ReplicationExports.RepairsOf(name), ForVerify())
             {
                 Access = access,
                 TakesOver = false,
             },
         };
+
+        // After a restart it rejects requests until the next attach. The primary may not have noticed the restart yet.
+        ReplicationTarget ForVerify() => secondary.Replica.OpenTarget(new(spec.Term), isForRepairs: true);
 
         NbdExport Target(string name)
         {

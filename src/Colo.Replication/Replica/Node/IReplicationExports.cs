@@ -20,8 +20,6 @@ public sealed record SecondaryOffer
 
     public required SecondaryReplica Replica { get; init; }
 
-    public required IBlockDevice Disk { get; init; }
-
     /// <summary>Returns why a connection is rejected, or null. The argument is true for the lineage and checksum exports.</summary>
     public required Func<bool, CancellationToken, ValueTask<string?>> RefusalAsync { get; init; }
 

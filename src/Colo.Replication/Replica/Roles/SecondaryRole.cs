@@ -324,7 +324,6 @@ public sealed class SecondaryRole
     {
         State = metadata.Current,
         Replica = replica,
-        Disk = disk,
         RefusalAsync = RefusalAsync,
         RefusalOfAgentAsync = new PrimaryCheck(environment, metadata).RefusalAsync,
         Connected = () =>
