@@ -43,6 +43,8 @@ internal static class Rebuild
             ? new(RebuildStep.Detach, $"{primary.Node} detaches {node} for a full resync")
             : secondary.State == ReplicaState.Faulted
             ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is created")
+            : secondary.IsPrimaryOf(record.Term)
+            ? new(RebuildStep.SetAside, $"{node}'s copy was a primary of this term. It is set aside, and a new one is created")
             : !Descends(primary, secondary)
             ? new(RebuildStep.SetAside,
                 $"{node}'s copy may have writes that {primary.Node} lacks. It is set aside, and a new one is created")

@@ -177,8 +177,8 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         bool staysFaulted =
             Secondary is { State: ReplicaState.Faulted, PoolFailingFor: null } && Replacement.StaysUnfilled(input, Primary, Secondary);
 
-        // The volume was placed again, and this node had just created the first primary. It cannot change its role within the term.
-        bool isAbandoned = record.Term == 1 && Secondary is { State: ReplicaState.Fenced } && Secondary.IsPrimaryOf(record.Term);
+        // The volume was placed again, or this node is a clone of the primary's. It cannot change its role within the term.
+        bool isAbandoned = Secondary is { State: ReplicaState.Fenced } && Secondary.IsPrimaryOf(record.Term);
         if ((input.Intent.Resync ?? (staysFaulted || isAbandoned ? record.Secondary : null)) is not { } node
             || State == VolumeState.Committing)
         {

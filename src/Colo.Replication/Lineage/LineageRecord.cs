@@ -71,6 +71,9 @@ public sealed record LineageRecord
     /// <summary>The life has changed since the last attach. The cause may be a power loss, or a revert to a snapshot.</summary>
     public bool HasNewLife { get; init; }
 
+    /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
+    public bool HasRebooted { get; init; }
+
     /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>
     public bool NeedsVerify { get; init; }
 
@@ -105,9 +108,9 @@ public sealed record LineageRecord
 
     /// <summary>True if this copy has or had the generation that the volume record names. Otherwise it is outdated.</summary>
     public bool Knows(string recordedContent) =>
-        recordedContent.Length == 0
-        || (!IsRolledBack
-            && History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
+        !IsRolledBack
+        && (recordedContent.Length == 0
+            || History.Append(Current).Append(Base).Append(Recorded).Concat(BeforeResync.Take(1))
                 .Any(id => !id.IsNone && id.ToString() == recordedContent));
 
     /// <summary>The other copy had at least this sync point when this one's complete content was last written.</summary>

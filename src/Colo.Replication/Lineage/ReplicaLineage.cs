@@ -76,6 +76,9 @@ public sealed class ReplicaLineage
         await Activity.ClearAsync();
     });
 
+    /// <summary>Call this before a role is opened. It is stored with the next change, which a primary makes when it opens.</summary>
+    internal void NoteReboot() => record = record with { HasRebooted = true };
+
     /// <summary>Notes that a user has accepted this disk. The guests that stayed connected fail if it serves them.</summary>
     internal ValueTask NoteAcceptedAsync() => ChangeAsync(() => WriteAsync(record with
     {
@@ -286,6 +289,7 @@ public sealed class ReplicaLineage
         {
             Attached = true,
             HasNewLife = false,
+            HasRebooted = false,
             NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true }
                 || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
@@ -419,6 +423,7 @@ public sealed class ReplicaLineage
             BeforeRejoin = default,
             Life = life,
             HasNewLife = false,
+            HasRebooted = false,
             NeedsVerify = false,
             IsRolledBack = false,
         });
@@ -454,7 +459,12 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(record.Begin(newGeneration()) with { Base = record.MapStart, Target = default });
+
+        // An interrupted resync has announced generations whose writes the older content lacks.
+        LineageRecord older = record is { Target.IsNone: false, BeforeResync: [{ IsNone: false }, ..] }
+            ? record with { History = record.BeforeResync }
+            : record;
+        await WriteAsync(older.Begin(newGeneration()) with { Base = record.MapStart, Target = default });
     });
 
     private LineageAnnouncement Announcement(string node, LineageReport? peer, GenerationId from, bool isEqual) =>

@@ -66,8 +66,8 @@ public sealed partial class PrimaryReplica
         bool isDiscarded = peer.Record.Term < Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
         {
-            // The secondary may lie, so this node must also have lost its cache. The volume record rejects a snapshot of a closed copy.
-            if (isRecordedInSync && own.HasNewLife)
+            // The secondary may lie, so this node must also have rebooted or lost its cache.
+            if (isRecordedInSync && own is { HasNewLife: true } or { HasRebooted: true })
             {
                 isRolledBack = true;
                 await StoreLineageAsync(lineage.NoteRolledBackAsync());

@@ -31,6 +31,11 @@ public sealed partial class Replica
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
+        if (before.BootId != boot)
+        {
+            opened.NoteReboot();
+        }
+
         if (before.IsMixture)
         {
             await opened.ResetAsync();

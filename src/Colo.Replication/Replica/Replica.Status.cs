@@ -35,7 +35,6 @@ public sealed partial class Replica
             status.State = ReplicaState.Faulted;
             status.Opening = Volatile.Read(ref openingSince) is not NotOpening and var since
                 && environment.Time.GetElapsedTime(since) < OpenTimeout;
-            DescribeContent(status);
         }
         else if (primary is not null && status.Fault.Length == 0 && LostFlush is { } lost)
         {
@@ -45,22 +44,17 @@ public sealed partial class Replica
         else if (SelfCheckFault is { } unfit)
         {
             (status.State, status.Fault) = (ReplicaState.Faulted, unfit);
-            DescribeContent(status);
         }
         else if (replaced is { } reason)
         {
             (status.State, status.Fault) = (ReplicaState.Fenced, reason);
-            DescribeContent(status);
         }
         else if (primary?.FailoverReason is { } failoverReason)
         {
             (status.State, status.Fault) = (ReplicaState.Faulted, failoverReason);
         }
-        else
-        {
-            DescribeContent(status);
-        }
 
+        DescribeContent(status);
         NoteRejection(status);
         return status.WithShortTexts();
     }

@@ -29,6 +29,24 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public async Task A_primary_that_is_reverted_together_with_the_record_lets_its_secondary_take_over()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        (Snapshot old, string content) = (new(pair.A), pair.Arbiter.Record.Content);
+        await RejoinAsync(pair);
+        await old.RevertAsync(pair, hasNewLife: false);
+        await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, pair.Arbiter.Record with { Content = content }, CancellationToken.None);
+        pair.A.Lineage = await ReplicaLineage.OpenAsync(pair.A.Store, LineagePair.LengthBytes, pair.A.Life);
+        pair.A.Lineage.NoteReboot();
+        await RestartAsync(pair, times: 1);
+
+        await Should.ThrowAsync<ReplicationException>(() => RejoinAsync(pair));
+
+        pair.A.Primary.FailoverReason.ShouldBe(PrimaryReplica.OlderCopy);
+    }
+
+    [Fact]
     public async Task The_record_rejects_a_secondary_that_was_reverted_to_before_the_last_start_of_the_primary()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();

@@ -118,6 +118,7 @@ internal static class LineageJson
         IsRolledBack = lineage.IsRolledBack,
         NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
+        HasRebooted = lineage.HasRebooted,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
         Life = lineage.Life,
@@ -153,6 +154,7 @@ internal static class LineageJson
             IsRolledBack = lineage.IsRolledBack,
             NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
+            HasRebooted = lineage.HasRebooted,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
             Life = lineage.Life,
@@ -200,6 +202,8 @@ internal sealed record StoredLineage
     public bool? ServedAlone { get; init; }
 
     public bool HasNewLife { get; init; }
+
+    public bool HasRebooted { get; init; }
 
     public bool MayMissWrites { get; init; }
 

@@ -40,8 +40,10 @@ public sealed class MovedCopyTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
-    [Fact]
-    public async Task If_the_primary_dies_while_an_old_copy_is_filled_again_a_forced_failover_takes_the_copy_that_it_replaces()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task If_the_primary_dies_while_an_old_copy_is_filled_again_the_copy_that_it_replaces_is_promoted_or_kept(bool isUp)
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
         await volume.UntilProtectedAsync();
@@ -54,6 +56,18 @@ public sealed class MovedCopyTests
         volume.Excluded.SymmetricExceptWith([oldest, newer]);
         await volume.UntilAsync(_ => volume.Record.Secondary == oldest, "the copy moves back");
         await DieAtTenPercentAsync(volume, primary);
+        if (!isUp)
+        {
+            await ForceAsync(volume);
+            volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Resync = new ResyncSpec() } };
+            await volume[primary].StartAsync();
+            await volume.UntilAsync(r => r.Status.Phase == VolumePhase.Protected, "the former primary is overwritten");
+            await volume[newer].StartAsync();
+            await volume.UntilAsync(r => r.Deleted.Contains(newer), "the leftover is removed");
+            volume.Events.ShouldContain(e => e.Reason == VolumeEvent.ReplicaSetAside);
+            return;
+        }
+
         await volume[newer].StartAsync();
 
         await volume.UntilAsync(

@@ -40,6 +40,33 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public async Task A_rebuilt_record_still_rejects_a_reverted_primary()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        await volume.UntilProtectedAsync();
+        string node = volume.Record.Primary;
+        await volume[node].TerminateAsync();
+        await volume.PoolOf(node).TakeSnapshotAsync();
+        await volume[node].StartAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        await volume[node].TerminateAsync();
+        await volume.PoolOf(node).RevertAsync();
+        Directory.Delete(volume[node].BufferDirectory, recursive: true);
+        await volume[node].StartAsync();
+        await Eventually.TrueAsync(
+            async () => (await volume[node].StatusAsync(VolumeFixture.Uid)).Fault.Contains("older copy", StringComparison.Ordinal),
+            "the record rejects it");
+        string content = volume.Record.Content;
+
+        File.Delete(volume.Records.Path);
+        await volume.RestartControlPlaneAsync();
+        await volume.UntilAsync(_ => volume.Records.Read() is not null, "the record is rebuilt");
+
+        volume.Record.Content.ShouldBe(content);
+    }
+
+    [Fact]
     public async Task A_newer_copy_is_kept_for_good_if_it_was_replaced_while_a_reverted_primary_served()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");

@@ -48,6 +48,16 @@ public sealed class ChangesOfCopiesTests
     }
 
     [Fact]
+    public void A_secondary_that_is_a_clone_of_the_primary_is_set_aside()
+    {
+        ObservedReplica alone = Given.Primary(stage: ReplicaState.Degraded);
+        ObservedReplica clone = alone with { Node = "node-b", State = ReplicaState.Fenced };
+
+        Plan([A, B], Given.Record(SecondaryState.Syncing), alone, clone)
+            .Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.DeleteReplica>().Node.ShouldBe("node-b");
+    }
+
+    [Fact]
     public void A_leftover_is_not_judged_while_it_opens()
     {
         VolumeRecord record = Given.Record(SecondaryState.InSync);
