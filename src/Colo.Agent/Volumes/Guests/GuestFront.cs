@@ -39,7 +39,7 @@ internal sealed partial class GuestFront : IClientDevice
 
         public PrimaryTerm Primary => primary;
 
-        /// <summary>What the guest has used on its former connection, if this first link may lack those writes.</summary>
+        /// <summary>The disk state of the guest's former connection. Set only if this first link may lack its writes.</summary>
         public PrimaryCache? Noted { get; init; }
 
         /// <summary>The guest was alive after the primary had admitted this link.</summary>
