@@ -175,6 +175,16 @@ public sealed class SecondaryRole
         return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
     }
 
+    /// <summary>Writes the content from before a resync back to the disk. This object must be closed afterwards.</summary>
+    internal async Task<bool> RestoreOlderContentAsync(TimeSpan limit)
+    {
+        await DisconnectPrimaryAsync();
+        await MapFaultsAsync(
+            async () => await replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
+        replica.EndCommit(after: limit);
+        return await replica.CommitCompletion;
+    }
+
     /// <summary>Continues a promotion that a restart interrupted. Fails if the disk may be inconsistent.</summary>
     public static async Task<PrimaryStorage> ResumePromotionAsync(
         IReplicaEnvironment environment, ReplicaMetadata metadata, IReplicaFiles files, ReplicaLineage lineage)
