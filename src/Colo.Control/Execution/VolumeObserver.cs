@@ -82,7 +82,9 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         else if (unheard.Length > 0 && current is not null)
         {
             // The record may be from before a move. Only cached reports are used, so that a stranger cannot delay the reconcile.
-            observed.AddRange((await LookAsync(unheard, poll: false, token)).Select(RejectImplausible).Where(s => IsAhead(s, current)));
+            ObservedAgent? primary = observed.Find(s => s.Node == current.Primary);
+            observed.AddRange(
+                (await LookAsync(unheard, poll: false, token)).Select(RejectImplausible).Where(s => IsAhead(s, current, primary)));
             RememberRevisions(observed);
         }
 
@@ -121,9 +123,11 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
                 .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
 
-    private static bool IsAhead(ObservedAgent agent, VolumeRecord record) =>
+    private static bool IsAhead(ObservedAgent agent, VolumeRecord record, ObservedAgent? primary) =>
         agent.Volume is { } volume && volume.RecordId == record.RecordId
-        && (volume.RecordRevision > record.Revision || volume.Term > record.Term);
+        && (volume.RecordRevision > record.Revision || volume.Term > record.Term
+            || (primary is { Volume: { } served } && !Rebuild.Descends(
+                ObservedReplica.Reported(primary.Node, served, default), ObservedReplica.Reported(agent.Node, volume, default))));
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>
     private ObservedAgent RejectImplausible(ObservedAgent agent)

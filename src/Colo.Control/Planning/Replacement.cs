@@ -98,6 +98,7 @@ public static class Replacement
         from node in input.Nodes
         where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && node.Node != record.Secondary
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)
+        where !ReportTrust.IsStranger(input, node.Node)
         select new VolumeAction.DeleteReplica(node.Node, Math.Max(record.Term, node.Term), record)
         {
             MayHaveOwnWrites = input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, node),

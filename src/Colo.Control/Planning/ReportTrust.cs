@@ -23,10 +23,14 @@ public static class ReportTrust
             ? $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}`"
             : $"`kubectl annotate --overwrite rvol -n {input.Metadata.Namespace} {input.Metadata.Name} {Annotation}={consent}`");
 
-    /// <summary>Nodes outside a confirmed record that contradict it. The planner neither uses nor deletes their copies.</summary>
+    /// <summary>Nodes outside a confirmed record that contradict it or its primary. Their copies are neither used nor deleted.</summary>
     internal static ObservedReplica[] Ignored(VolumeInput input) => input is { IsRecordConfirmed: true, KnownRecord: { } known }
-        ? [.. input.Nodes.Where(n => !MayBeNamed(input, n.Node) && Contradicts(n, known))]
+        ? [.. input.Nodes.Where(n => !MayBeNamed(input, n.Node) && (Contradicts(n, known) || IsOtherBranch(input, known, n)))]
         : [];
+
+    /// <summary>A restored record soon reaches the revision of the lost one. Only the generations then show the writes since.</summary>
+    private static bool IsOtherBranch(VolumeInput input, VolumeRecord record, ObservedReplica copy) =>
+        IsStranger(input, copy.Node) && input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, copy);
 
     /// <summary>True if a rebuilt record may name the node. Without any record, the finalizers say which nodes were given a copy.</summary>
     internal static bool MayBeNamed(VolumeInput input, string node) =>

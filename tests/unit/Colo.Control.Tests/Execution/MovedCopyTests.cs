@@ -92,10 +92,7 @@ public sealed class MovedCopyTests
         await volume[primary].KillAsync();
         await (isNewCopyUp ? Task.CompletedTask : volume[current].KillAsync());
 
-        await File.WriteAllBytesAsync(volume.Records.Path, backup);
-        volume.Volume = volume.Volume with { Status = null };
-        volume.Holders.Remove(current);
-        volume.Excluded.Clear();
+        await RestoreAsync(volume, backup, current);
         await volume[replaced].StartAsync();
         await volume.RestartControlPlaneAsync();
 
@@ -128,10 +125,7 @@ public sealed class MovedCopyTests
         await volume.UntilAsync(r => r.Seen.Replicas.Any(v => v.IsPrimaryOf(2) && v.Serves), "the new copy serves");
         await (isNewCopyUp ? Task.CompletedTask : volume[current].KillAsync());
 
-        await File.WriteAllBytesAsync(volume.Records.Path, backup);
-        volume.Volume = volume.Volume with { Status = null };
-        volume.Holders.Remove(current);
-        volume.Excluded.Clear();
+        await RestoreAsync(volume, backup, current);
         await Task.WhenAll(volume[former].StartAsync(), volume[replaced].StartAsync());
         await volume.RestartControlPlaneAsync();
 
@@ -167,6 +161,38 @@ public sealed class MovedCopyTests
 
         Directory.Exists(Path.Combine(volume[leftover].PoolDirectory, ".set-aside")).ShouldBe(isForced);
         volume.Events.Any(e => e.Reason == VolumeEvent.ReplicaSetAside).ShouldBe(isForced);
+    }
+
+    [Fact]
+    public async Task The_status_names_a_newer_copy_outside_a_restored_record_whatever_its_revision()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 3);
+        await volume.UntilProtectedAsync();
+        (string primary, string replaced) = (volume.Record.Primary, volume.Record.Secondary);
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await ReplaceDeadSecondaryAsync(volume);
+        (string newer, long revision) = (volume.Record.Secondary, volume.Record.Revision);
+        await Task.WhenAll(volume[primary].KillAsync(), volume[newer].KillAsync());
+        await RestoreAsync(volume, backup, newer);
+        volume.Records.TryReplace(volume.Record, volume.Record with { Revision = revision + 1 });
+        await volume[replaced].StartAsync();
+        await volume.RestartControlPlaneAsync();
+        await volume.UntilAsync(r => volume.Record.Primary == replaced && r.Status.Endpoint?.Uri is not null, "the old copy serves");
+
+        await volume[newer].StartAsync();
+
+        await volume.UntilAsync(
+            r => r.Status.Message.Contains($"{newer} is not in the record but reports a newer copy", StringComparison.Ordinal),
+            "the status names the copy");
+    }
+
+    /// <param name="unknown">The node that got its copy after the backup.</param>
+    private static Task RestoreAsync(VolumeFixture volume, byte[] backup, string unknown)
+    {
+        volume.Volume = volume.Volume with { Status = null };
+        volume.Holders.Remove(unknown);
+        volume.Excluded.Clear();
+        return File.WriteAllBytesAsync(volume.Records.Path, backup);
     }
 
     private static async Task ReplaceDeadSecondaryAsync(VolumeFixture volume)
