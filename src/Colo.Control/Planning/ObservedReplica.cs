@@ -90,6 +90,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public bool RejectsSecondary { get; init; }
 
+    /// <summary>Primary: it holds all I/O until its first attach, and has not given up its secondary.</summary>
+    public bool AwaitsSecondary { get; init; }
+
     /// <summary>Secondary: a resync is running, and a forced failover can still promote the previous content.</summary>
     public bool HoldsOlder { get; init; }
 
@@ -193,6 +196,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         FillReport = status.Fill,
         CannotRepair = status.CannotRepair,
         RejectsSecondary = status.RejectsSecondary,
+        AwaitsSecondary = status.AwaitsSecondary,
         HoldsOlder = status.HoldsOlder,
         Content = status.Content,
         ContentSyncPoint = status.ContentSyncPoint,

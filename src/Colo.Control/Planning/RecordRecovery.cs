@@ -242,6 +242,7 @@ internal static class RecordRecovery
     private static ObservedReplica? InSyncSecondaryOf(ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>
         replicas.FirstOrDefault(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term
             && (primary is { State: ReplicaState.Running, Connected: true, RecordedSecondary: SecondaryState.InSync }
+                || primary is { AwaitsSecondary: true, RecordedSecondary: SecondaryState.InSync }
                 || primary is { State: ReplicaState.Faulted, RecordedSecondary: SecondaryState.InSync }
                 || WaitsWithSameContent(primary, r)));
 

@@ -45,7 +45,8 @@ public static class VolumePlanner
         {
             Consent = consent,
             Message = $"{plan.Message}. {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
-                + ReportTrust.Advice(input, consent),
+                + ReportTrust.Advice(input, consent)
+                + (ignored.Any(n => ReportTrust.Contradicts(n, input.KnownRecord!)) ? "" : ". The copy is then set aside"),
         };
     }
 
@@ -290,9 +291,7 @@ public static class VolumePlanner
     /// </summary>
     private static VolumePlan PrimaryLost(VolumeInput input, VolumeDiagnosis diagnosis)
     {
-        string reason = $"{diagnosis.Verdict.Reason}. No failover: "
-            + FailoverPolicy.Automatic(input.Spec, input.Record!, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand)
-                .Reason;
+        string reason = $"{diagnosis.Verdict.Reason}. No failover: " + NoFailoverReason(input, diagnosis);
         if (MayResyncFromFailingPool(input.Record!, diagnosis.Primary, diagnosis.Secondary))
         {
             return Act(VolumeState.PrimaryLost, $"{reason}. A resync of {diagnosis.Secondary!.Node} is being tried",
@@ -303,6 +302,14 @@ public static class VolumePlanner
             ? Act(VolumeState.PrimaryLost, reason, first) with { IfRefused = others }
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
+
+    private static string NoFailoverReason(VolumeInput input, VolumeDiagnosis diagnosis) =>
+        input.Record!.SecondaryState != SecondaryState.InSync && diagnosis.CompleteCopy is { } copy
+        && !Rebuild.Descends(diagnosis.Primary, copy)
+            ? $"the record does not name a copy in sync, but {copy.Node} has writes that {diagnosis.Primary.Node} lacks. "
+                + $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}` promotes it, and discards the copy on "
+                + diagnosis.Primary.Node
+            : FailoverPolicy.Automatic(input.Spec, input.Record, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand).Reason;
 
     /// <summary>
     /// A secondary that gets in sync can take over. Nothing is overwritten unless the primary can still write its lineage. No copy is

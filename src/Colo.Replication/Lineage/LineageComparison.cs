@@ -30,10 +30,10 @@ public static class LineageComparison
             return new(LineageVerdict.Full, "the secondary is new");
         }
 
-        if (!secondary.BeforeRejoin.IsNone && !IsKnown(primary, secondary.Current))
+        if (!secondary.UnchangedSince.IsNone && !IsKnown(primary, secondary.Current))
         {
             // A former primary that began a generation and never served under it.
-            secondary = secondary with { Current = secondary.BeforeRejoin };
+            secondary = secondary with { Current = secondary.UnchangedSince };
         }
 
         bool isDiscarded = secondary.Term < Math.Max(forcedTerm.Value, primary.ForcedTerm);
@@ -70,7 +70,7 @@ public static class LineageComparison
                 + $"and may have acknowledged writes that this primary lacks, and no forced failover discarded them. {Advice}");
         }
 
-        if (secondary.Current == primary.Current || secondary.Current == primary.BeforeRejoin)
+        if (secondary.Current == primary.Current || secondary.Current == primary.UnchangedSince)
         {
             return primary.Base.IsNone && secondary.Target.IsNone
                 ? new(LineageVerdict.Same, $"both have generation {primary.Current}")

@@ -32,7 +32,7 @@ public sealed record LineageRecord
     /// <summary>
     /// The generation before a rejoin or a new term, until the new one is confirmed or written to. Both name the same content.
     /// </summary>
-    public GenerationId BeforeRejoin { get; init; }
+    public GenerationId UnchangedSince { get; init; }
 
     /// <summary>The generation of each other copy at its last attach, latest first. Its node may return after years.</summary>
     public IReadOnlyList<OtherCopy> Copies { get; init; } = [];
@@ -73,6 +73,9 @@ public sealed record LineageRecord
 
     /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
     public bool HasRebooted { get; init; }
+
+    /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>
+    internal bool MayBeReverted => Attached && (HasNewLife || HasRebooted);
 
     /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>
     public bool NeedsVerify { get; init; }
@@ -117,7 +120,7 @@ public sealed record LineageRecord
     internal long CompleteAt => Target.IsNone ? PeerSyncPoint : SyncPointBeforeResync;
 
     /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
-    internal GenerationId MapStart => !Base.IsNone ? Base : !BeforeRejoin.IsNone ? BeforeRejoin : Current;
+    internal GenerationId MapStart => !Base.IsNone ? Base : !UnchangedSince.IsNone ? UnchangedSince : Current;
 
     /// <summary>The last sync point that this content has in common with the copy on that node. 0 if unknown.</summary>
     internal long SyncPointWith(string node) => node == PeerNode ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;

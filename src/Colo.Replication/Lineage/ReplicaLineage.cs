@@ -70,7 +70,7 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(default).GiveUpMissingWrites() with
         {
             Base = default, Target = isResyncing ? newGeneration() : default, Attached = false, Suspects = [], AtRisk = [],
-            BeforeRejoin = default, IsRolledBack = record.IsRolledBack && !isResyncing,
+            UnchangedSince = default, IsRolledBack = record.IsRolledBack && !isResyncing,
         });
         await EndMapAsync();
         await Activity.ClearAsync();
@@ -218,7 +218,7 @@ public sealed class ReplicaLineage
             {
                 Term = term.Value,
                 Base = next.MapStart,
-                BeforeRejoin = next.BeforeRejoin.IsNone ? next.Current : next.BeforeRejoin,
+                UnchangedSince = next.UnchangedSince.IsNone ? next.Current : next.UnchangedSince,
                 PeerLife = "",
                 AtRisk = [.. atRisk.Take(ActivityLog.Capacity).Order()],
             };
@@ -259,9 +259,9 @@ public sealed class ReplicaLineage
         map.BeginAttachment();
         if (!record.Attached)
         {
-            await (record is { ServedAlone: true, BeforeRejoin.IsNone: true }
+            await (record is { ServedAlone: true, UnchangedSince.IsNone: true }
                 ? ValueTask.CompletedTask
-                : WriteAsync(record with { ServedAlone = true, BeforeRejoin = default }));
+                : WriteAsync(record with { ServedAlone = true, UnchangedSince = default }));
             return;
         }
 
@@ -271,7 +271,7 @@ public sealed class ReplicaLineage
         await WriteAsync(record.Begin(newGeneration()).GiveUpMissingWrites() with
         {
             Base = record.MapStart,
-            BeforeRejoin = default,
+            UnchangedSince = default,
             Attached = false,
             ServedAlone = true,
             Suspects = [],
@@ -303,12 +303,12 @@ public sealed class ReplicaLineage
         {
             if (peer is null)
             {
-                next = next with { BeforeRejoin = default };
+                next = next with { UnchangedSince = default };
             }
-            else if (record is { Base.IsNone: true, BeforeRejoin.IsNone: true })
+            else if (record is { Base.IsNone: true, UnchangedSince.IsNone: true })
             {
                 // The volume record will name this generation. So it rejects any snapshot from before the restart, without a peer.
-                next = next.Begin(newGeneration()) with { BeforeRejoin = record.Current };
+                next = next.Begin(newGeneration()) with { UnchangedSince = record.Current };
             }
 
             await WriteAsync(next with { Suspects = suspects, MayMissWrites = next.MayMissWrites || suspects.Count > next.Suspects.Count });
@@ -349,7 +349,7 @@ public sealed class ReplicaLineage
         }
 
         await map.SyncAsync();
-        await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [], BeforeRejoin = default });
+        await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [], UnchangedSince = default });
         return Announcement(node, peer, from, plan == AttachPlan.Equal);
     });
 
@@ -360,7 +360,7 @@ public sealed class ReplicaLineage
     internal ValueTask AnnouncedToPeerAsync(bool storesSyncPoints = true) => ChangeAsync(() => WriteAsync(
         record.WithCopy(record.PeerNode, record.Current) with
         {
-            PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, BeforeRejoin = default,
+            PeerSyncPoint = storesSyncPoints ? record.SyncPoint : 0, UnchangedSince = default,
         }));
 
     /// <summary>Only the attachment with this number may clear bits, and only until the primary degrades.</summary>
@@ -420,7 +420,7 @@ public sealed class ReplicaLineage
             PeerNode = announcement.PrimaryNode,
             SyncPoint = announcement.SyncPoint,
             PeerSyncPoint = announcement.SyncPoint,
-            BeforeRejoin = default,
+            UnchangedSince = default,
             Life = life,
             HasNewLife = false,
             HasRebooted = false,

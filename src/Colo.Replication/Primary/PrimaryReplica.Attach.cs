@@ -73,6 +73,11 @@ public sealed partial class PrimaryReplica
     /// <summary>Returns when writes are forwarded. If it throws, the caller still owns the link.</summary>
     private async Task<Attachment> ForwardToAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
+        if (HasForgottenGrowth(link))
+        {
+            await NoteRolledBackAsync();
+        }
+
         RequireCompatible(link);
         await WaitUntilAttachableAsync(token);
         await RequireNamedAsync(link.PeerNode, token);

@@ -32,8 +32,8 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>
     private bool IsRecovering => lineage is { Record.MayMissWrites: true };
 
-    /// <summary>Only the secondary can tell a power loss from a revert to a snapshot.</summary>
-    private bool MayBeReverted => serve.State == ServeState.Waiting && lineage is { Record: { HasNewLife: true, Attached: true } };
+    /// <summary>Only the secondary can tell a reboot or a power loss from a revert to a snapshot.</summary>
+    private bool MayBeReverted => serve.State == ServeState.Waiting && lineage is { Record.MayBeReverted: true };
 
     private bool MayMissWrites => IsRecovering || HasFailedFlush;
 
@@ -157,12 +157,13 @@ public sealed partial class PrimaryReplica
     /// <param name="from">The wait ends in any other state.</param>
     private async Task WaitForTakeoverAsync(ServeState from)
     {
-        if (!(MayMissWrites || MayBeReverted) || !IsRecordedInSync || serve.State != from)
+        if (!(MayBeReverted || (MayMissWrites && IsRecordedInSync)) || serve.State != from)
         {
             return;
         }
 
-        awaitsTakeover = true;
+        // A secondary that is recorded as Syncing cannot take over. The control plane must start it, so that it can be attached.
+        awaitsTakeover = IsRecordedInSync;
         long began = time.GetTimestamp();
         while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < options.TakeoverTimeout)
         {

@@ -7,7 +7,7 @@ public sealed partial class PrimaryReplica
 {
     private ResyncCopy? resync;
 
-    /// <summary>The secondary in sync has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
+    /// <summary>The secondary has seen a newer state of this copy. So it must take over, and is never recorded as Stale.</summary>
     private volatile bool isRolledBack;
 
     private const string NeedsFullResync = "writes were acknowledged without the secondary: a full resync is needed";
@@ -39,7 +39,7 @@ public sealed partial class PrimaryReplica
                     ? decision
                     : throw new ReplicationException(
                         ReplicationFault.NeedsResync,
-                        $"{link.PeerNode} is recorded as InSync but differs: a {decision.Mode} resync is needed");
+                        $"{link.PeerNode} is not in sync: a {decision.Mode} resync is needed");
         }
     }
 
@@ -66,11 +66,10 @@ public sealed partial class PrimaryReplica
         bool isDiscarded = peer.Record.Term < Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
         {
-            // The secondary may lie, so this node must also have rebooted or lost its cache.
-            if (isRecordedInSync && own is { HasNewLife: true } or { HasRebooted: true })
+            // A primary that has not served since its start has nothing to lose.
+            if (isRecordedInSync || MayBeReverted)
             {
-                isRolledBack = true;
-                await StoreLineageAsync(lineage.NoteRolledBackAsync());
+                await NoteRolledBackAsync();
             }
 
             found = found.Verdict == LineageVerdict.Unrelated ? found : new(
@@ -102,6 +101,17 @@ public sealed partial class PrimaryReplica
             _ when own.Base.IsNone && serve.State != ServeState.Waiting => new(AttachMode.Full, AttachPlan.Full, peer),
             _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
         };
+    }
+
+    /// <summary>A copy grows only to the size in the record. So the record was reverted together with this node.</summary>
+    private bool HasForgottenGrowth(IReplicationLink link) =>
+        serve.State == ServeState.Waiting && records.Current is { SecondaryState: SecondaryState.InSync } record
+        && record.Secondary == link.PeerNode && link.LengthBytes > Math.Max(LengthBytes, record.MinSizeBytes);
+
+    private Task NoteRolledBackAsync()
+    {
+        isRolledBack = true;
+        return StoreLineageAsync(lineage!.NoteRolledBackAsync());
     }
 
     /// <summary>A primary stores a new guest before its secondary does. So this reveals even a young snapshot.</summary>

@@ -55,7 +55,7 @@ public sealed partial class PrimaryReplica
     }
 
     /// <summary>
-    /// Confirms the term with the arbiter. Returns true if the primary must wait for a secondary that is recorded as InSync.
+    /// Confirms the term with the arbiter. Returns true if the primary must wait for a secondary that is in sync, or may be.
     /// </summary>
     /// <remarks>Otherwise Stale is recorded before the first request, even a read. Until then the other copy may take over.</remarks>
     private async Task<bool> ConfirmTermAsync(bool isReopened, CancellationToken token)
@@ -77,8 +77,12 @@ public sealed partial class PrimaryReplica
             return false;
         }
 
-        bool inSync = records.Current!.SecondaryState == SecondaryState.InSync;
-        if (!inSync && lineage is not null)
+        // If the record was reverted together with this node, the resync may have ended long ago.
+        VolumeRecord record = records.Current!;
+        bool waits = record.SecondaryState == SecondaryState.InSync
+            || (isReopened && record.SecondaryState == SecondaryState.Syncing
+                && lineage is { Record: { MayBeReverted: true, PeerNode: var peer } } && peer == record.Secondary);
+        if (!waits && lineage is not null)
         {
             // The previous process may have died after it recorded Stale and before it started the map.
             await lineage.DegradeAsync([], peerMayHaveLostWrites: false);
@@ -86,10 +90,10 @@ public sealed partial class PrimaryReplica
 
         serve.TryChange(
             [ServeState.Confirming],
-            inSync ? ServeState.Waiting : ServeState.Degraded,
-            inSync ? $"waiting for the secondary {records.Current.Secondary}" : "there is no secondary in sync");
+            waits ? ServeState.Waiting : ServeState.Degraded,
+            waits ? $"waiting for the secondary {record.Secondary}" : "there is no secondary in sync");
         confirmed.TrySetResult();
-        return inSync;
+        return waits;
     }
 
     /// <summary>

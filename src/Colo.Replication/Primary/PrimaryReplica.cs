@@ -11,6 +11,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 {
     internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
 
+    internal const string Unconfirmed = "the node has rebooted, and the other copy has not confirmed yet that this one is current";
+
     internal const string OlderCopy =
         "this is an older copy: it never had the data that was last in sync on both nodes. "
         + "Was another pool mounted here meanwhile, or a backup restored? "
@@ -111,6 +113,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
     public string? FailoverReason =>
         records.HoldsOlderCopy || isRolledBack ? OlderCopy
+        : awaitsTakeover && !MayMissWrites && lineage is { Record.HasNewLife: false } ? Unconfirmed
         : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
         : IsDiskHung ? DiskHung
         : CannotStoreGuests || CannotStoreSyncPoints ? "its lineage cannot be written"
@@ -174,12 +177,12 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
             throw Refused("the primary's disk failed a flush, so only the secondary has every write. Fail over to the secondary");
         }
 
-        if (MayBeReverted || (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering))
+        if (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering)
         {
             throw Refused("the primary lost power and is still recovering writes from the secondary. Detach the secondary after that");
         }
 
-        return DetachAsync(term, token);
+        return MayBeReverted ? throw Refused($"{Unconfirmed}. Detach the secondary after that") : DetachAsync(term, token);
     }
 
     /// <summary>

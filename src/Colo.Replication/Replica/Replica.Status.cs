@@ -97,7 +97,7 @@ public sealed partial class Replica
 
         // During a resync, the history already describes the future content. An older agent did not keep the former one.
         IReadOnlyList<GenerationId> generations =
-            record.Target.IsNone ? [record.BeforeRejoin.IsNone ? record.Current : record.BeforeRejoin, .. record.History]
+            record.Target.IsNone ? [record.UnchangedSince.IsNone ? record.Current : record.UnchangedSince, .. record.History]
             : !status.HoldsOlder ? [GenerationId.None]
             : record.BeforeResync.Count > 0 ? record.BeforeResync
             : [record.Current];

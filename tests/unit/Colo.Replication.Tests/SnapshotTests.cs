@@ -37,8 +37,6 @@ public sealed class SnapshotTests
         await RejoinAsync(pair);
         await old.RevertAsync(pair, hasNewLife: false);
         await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, pair.Arbiter.Record with { Content = content }, CancellationToken.None);
-        pair.A.Lineage = await ReplicaLineage.OpenAsync(pair.A.Store, LineagePair.LengthBytes, pair.A.Life);
-        pair.A.Lineage.NoteReboot();
         await RestartAsync(pair, times: 1);
 
         await Should.ThrowAsync<ReplicationException>(() => RejoinAsync(pair));
@@ -92,12 +90,23 @@ public sealed class SnapshotTests
         (await pair.SyncAsync(pair.B, pair.A)).ShouldBe(0);
     }
 
-    [Fact]
-    public async Task A_primary_that_may_be_reverted_gives_its_absent_secondary_time_to_take_over()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_primary_that_may_be_reverted_gives_its_absent_secondary_time_to_take_over(bool wasRunning)
     {
         FakeTimeProvider time = new();
         await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
-        await new Snapshot(pair.A).RevertAsync(pair);
+        if (wasRunning)
+        {
+            await new Snapshot(pair.A).RevertAsync(pair);
+        }
+        else
+        {
+            await pair.CloseAsync(pair.A);
+            pair.A.Store.Record = pair.A.Store.Record with { HasRebooted = true };
+        }
+
         PrimaryReplica reverted = await pair.OpenPrimaryAsync(pair.A);
 
         await Eventually.TrueAsync(
@@ -108,7 +117,8 @@ public sealed class SnapshotTests
             },
             "the attach has timed out");
 
-        (reverted.ServeState, reverted.FailoverReason).ShouldBe((ServeState.Waiting, PrimaryReplica.MissesWrites));
+        reverted.ServeState.ShouldBe(ServeState.Waiting);
+        reverted.FailoverReason.ShouldBe(wasRunning ? PrimaryReplica.MissesWrites : PrimaryReplica.Unconfirmed);
         await Should.ThrowAsync<ReplicationException>(async () => await reverted.DetachSecondaryAsync(reverted.Term));
     }
 
@@ -307,22 +317,6 @@ public sealed class SnapshotTests
         await pair.SyncAsync(pair.A, clone);
 
         clone.Disk.Content.ShouldHold(Offset, 4096, Newer);
-    }
-
-    [Fact]
-    public async Task A_secondary_that_claims_to_know_a_newer_primary_does_not_depose_one_that_only_restarted()
-    {
-        await using LineagePair pair = await LineagePair.RunningAsync();
-        await pair.KillAsync(pair.A);
-        await pair.KillAsync(pair.B);
-        pair.B.Store.Record = pair.B.Store.Record with { PeerSyncPoint = 1000 };
-        await pair.OpenSecondaryAsync(pair.B, starts: false);
-        PrimaryReplica honest = await pair.OpenPrimaryAsync(pair.A);
-
-        await Should.ThrowAsync<ReplicationException>(() => pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin));
-        await honest.DetachSecondaryAsync(honest.Term);
-
-        (honest.FailoverReason, honest.ServeState).ShouldBe((null, ServeState.Degraded));
     }
 
     private static async Task WriteAsync(LineagePair pair)

@@ -126,7 +126,7 @@ internal static class LineageJson
         PeerLife = lineage.PeerLife,
         PeerSyncPoint = lineage.PeerSyncPoint,
         SyncPointBeforeResync = lineage.SyncPointBeforeResync,
-        BeforeRejoin = lineage.BeforeRejoin.Value,
+        BeforeRejoin = lineage.UnchangedSince.Value,
         BeforeResync = [.. lineage.BeforeResync.Select(id => id.Value)],
         Writes = lineage.Writes,
     };
@@ -162,7 +162,7 @@ internal static class LineageJson
             PeerLife = lineage.PeerLife,
             PeerSyncPoint = lineage.PeerSyncPoint,
             SyncPointBeforeResync = lineage.SyncPointBeforeResync,
-            BeforeRejoin = new(lineage.BeforeRejoin),
+            UnchangedSince = new(lineage.BeforeRejoin),
             BeforeResync = [.. (lineage.BeforeResync ?? []).Select(id => new GenerationId(id))],
             Writes = lineage.Writes,
         }
@@ -239,6 +239,7 @@ internal sealed record StoredLineage
     public long PeerSyncPoint { get; init; }
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    /// <summary>The stored name of <see cref="LineageRecord.UnchangedSince"/>.</summary>
     public Guid BeforeRejoin { get; init; }
 
     public IReadOnlyList<Guid>? BeforeResync { get; init; }

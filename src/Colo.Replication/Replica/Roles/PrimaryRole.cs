@@ -226,6 +226,7 @@ public sealed class PrimaryRole
         status.RecordRevision = replica.Record?.Revision ?? 0;
         status.AttachFailure = status.Connected ? "" : link.Failure;
         status.Suspended = serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended;
+        status.AwaitsSecondary = serving == ServeState.Waiting;
         status.SuspendedReason = status.Suspended ? replica.ServeReason : "";
         if (serving == ServeState.Fenced)
         {
@@ -407,7 +408,7 @@ public sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Reconnects to the secondary after a restart. The record still says InSync, so writes wait. Retries until the secondary answers or
+    /// Reconnects to the secondary after a restart, while the guest's requests wait for it. Retries until the secondary answers or
     /// the primary times out and degrades. Never starts a full copy: the control plane decides that.
     /// </summary>
     private async Task ReattachAsync()

@@ -39,7 +39,7 @@ internal sealed class AncestryChecks(SimWorld world)
         }
 
         GenerationId from = announcement.IsEqual ? announcement.To : announcement.From;
-        if (announcement.IsEqual && target.Generations.Overlaps([files.Record.Base, files.Record.BeforeRejoin]))
+        if (announcement.IsEqual && target.Generations.Overlaps([files.Record.Base, files.Record.UnchangedSince]))
         {
             // After a switchover or a restart. CheckMap compares the disks.
             target.Generations.UnionWith(source.Generations);

@@ -25,6 +25,9 @@ internal sealed class Revert(SimWorld world, Fault fault)
     private readonly SimProcess process = world.NewProcess("reverter");
     private (Machine Machine, Backup Files)? snapshot;
 
+    /// <summary>The record at the time of the snapshot, if that is of a primary with an attached secondary.</summary>
+    private VolumeRecord? recordOfSnapshot;
+
     private VolumeRecord Record => world.Arbiter.Record!;
 
     private Machine Primary => world.Machine(Record.Primary);
@@ -115,6 +118,8 @@ internal sealed class Revert(SimWorld world, Fault fault)
     private void TakeSnapshot(Machine machine)
     {
         snapshot = machine.BackUp() is { } files ? (machine, files) : null;
+        recordOfSnapshot = fault.Kind != FaultKind.RevertedToEarlySnapshot && machine == Primary
+            && (Record.SecondaryState == SecondaryState.InSync || Serving == ServeState.Replicating) ? Record : null;
         world.Trace.Log($"fault #{fault.Number} takes a snapshot of {machine.Node}");
     }
 
@@ -188,6 +193,13 @@ internal sealed class Revert(SimWorld world, Fault fault)
 
         // The record alone must reject a cold snapshot.
         bool isAlone = isCold && dice.Chance(0.5);
+        if (!isAlone && recordOfSnapshot is { } old && (old.Term, old.Secondary) == (term, Record.Secondary)
+            && world.NewDice($"record of revert {fault.Number}").Chance(0.6))
+        {
+            await RevertRecordAsync(machine, old);
+            return;
+        }
+
         if (isAlone)
         {
             world.Coverage.Count("case:a reverted copy returns alone");
@@ -228,6 +240,43 @@ internal sealed class Revert(SimWorld world, Fault fault)
         {
             world.Coverage.Count($"case:a reverted primary is attached {(Record.Term > term ? "after" : "without")} a failover");
         }
+    }
+
+    /// <summary>The node also runs the control plane. If the old record names no copy in sync, the user forces the failover.</summary>
+    private async Task RevertRecordAsync(Machine machine, VolumeRecord old)
+    {
+        world.Coverage.Count($"case:a primary is reverted together with a record that says {old.SecondaryState}");
+        world.Operator!.Process.Kill();
+
+        // The updates in flight arrive before the restore.
+        await DelayAsync(1, 2);
+        world.Arbiter.Restore(old);
+        long attaches = machine.Attaches;
+        power.On(machine);
+        await DelayAsync(0, 15);
+        world.Operator = SimOperator.Start(world);
+        await UntilAsync(() => machine.Attaches > attaches || NeedsForce());
+        if (NeedsForce())
+        {
+            await DelayAsync(3, 5);
+            await ForceAsync(until: UntilAsync(() => machine.Attaches > attaches));
+        }
+
+        machine.IsReverted = false;
+
+        bool NeedsForce() => machine == Primary && machine.Lineage is { Record.IsRolledBack: true }
+            && world.Arbiter.Stored!.SecondaryState != SecondaryState.InSync;
+    }
+
+    private async Task ForceAsync(Task until)
+    {
+        world.Forced.Accept(Record.Term, asksForLatest: true);
+        world.Intent = world.Intent with
+        {
+            Failover = new FailoverRequest(Record.Term, RecoveryPoint.LatestWrite, SimWorld.Uid, AcceptDataLoss: true),
+        };
+        await until;
+        world.Intent = world.Intent with { Failover = null };
     }
 
     /// <summary>Everything stops, and the record returns to the time before a move. The replaced node starts before the primary.</summary>
@@ -292,13 +341,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
         power.Off(secondary);
         power.On(secondary);
         await DelayAsync(4, 5);
-        world.Forced.Accept(Record.Term, asksForLatest: true);
-        world.Intent = world.Intent with
-        {
-            Failover = new FailoverRequest(Record.Term, RecoveryPoint.LatestWrite, SimWorld.Uid, AcceptDataLoss: true),
-        };
-        await process.Time.DelayAsync(fault.Lasts);
-        world.Intent = world.Intent with { Failover = null };
+        await ForceAsync(until: process.Time.DelayAsync(fault.Lasts));
         power.StartAgent(primary);
 
         bool IsHalfCopied() => secondary.Lineage is { Record.Target.IsNone: false };

@@ -39,6 +39,79 @@ public sealed class SnapshotTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a, lengthMebibytes: 8);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_primary_that_is_reverted_with_the_record_to_before_a_growth_loses_no_flushed_write(bool isRunning)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        await volume.UntilProtectedAsync();
+        string node = volume.Record.Primary;
+        await (isRunning ? Task.CompletedTask : volume[node].TerminateAsync());
+        Func<Task> revertAsync = await TakeSnapshotWithRecordAsync(volume);
+        await (isRunning ? Task.CompletedTask : volume[node].StartAsync());
+        ByteQuantity larger = new(32 << 20);
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Size = larger } };
+        await volume.UntilAsync(
+            r => r.Plan?.State == VolumeState.Protected && r.Seen.Replicas.All(c => c.SizeBytes == larger.Bytes), "it has grown");
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+
+        await revertAsync();
+
+        await volume.UntilAsync(r => r.Seen.Replicas.Any(c => c is { Serves: true, Suspended: false }), "a copy serves");
+        volume.Record.Primary.ShouldNotBe(node);
+        await volume.UntilAsync(r => r.Status.Endpoint?.Uri is not null, "the status has the endpoint");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
+    public async Task A_primary_that_is_reverted_with_the_record_to_the_middle_of_a_resync_does_not_serve()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        await BeginSlowResyncAsync(volume, 0x11);
+        string newer = volume.Record.Secondary;
+        Func<Task> revertAsync = await TakeSnapshotWithRecordAsync(volume);
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Resync = new ResyncSpec() } };
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+
+        await revertAsync();
+
+        VolumeOutcome outcome = await volume.UntilAsync(
+            r => r.Status.Message.Contains($"{newer} has writes", StringComparison.Ordinal)
+                || r.Seen.Replicas.Any(c => c is { Serves: true, Suspended: false }),
+            "the copies are compared");
+        outcome.Status.Phase.ShouldBe(VolumePhase.Faulted);
+        volume.Intent = VolumeIntent.None with { Failover = new(volume.Record.Term, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+        await volume.UntilAsync(r => volume.Record.Primary == newer && r.Status.Phase == VolumePhase.Protected, "it has failed over");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
+    }
+
+    [Fact]
+    public async Task A_copy_that_is_set_aside_during_a_resync_keeps_its_complete_content()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        await volume.UntilProtectedAsync();
+        string node = volume.Record.Secondary;
+        await Guest.WriteAsync(volume.GuestUri(), 0x22, lengthMebibytes: 8);
+        await volume[node].TerminateAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x33, lengthMebibytes: 8);
+        await LimitResyncAsync(volume);
+        await volume[node].StartAsync();
+        VolumeOutcome last = await volume.UntilAsync(r => r.Status.Resync is { Percent: >= 10 and < 100 }, "a part is copied");
+        await volume[volume.Record.Primary].KillAsync();
+
+        ActionOutcome outcome = await volume.Executor().DoAsync(
+            new VolumeAction.DeleteReplica(node, volume.Record.Term, volume.Record), last.Seen, CancellationToken.None);
+
+        outcome.Done.ShouldBeTrue(outcome.Message);
+        string kept = Directory.GetDirectories(Path.Combine(volume[node].PoolDirectory, ".set-aside")).ShouldHaveSingleItem();
+        (await File.ReadAllBytesAsync(Path.Combine(kept, "disk.raw")))[..(8 << 20)].Distinct().ShouldBe([(byte)0x22]);
+    }
+
     [Fact]
     public async Task A_rebuilt_record_still_rejects_a_reverted_primary()
     {
@@ -89,5 +162,38 @@ public sealed class SnapshotTests
 
         volume.Events.ShouldContain(e => e.Reason == VolumeEvent.ReplicaSetAside);
         Directory.GetDirectories(Path.Combine(volume[newer].PoolDirectory, ".set-aside"), "kept-*").ShouldHaveSingleItem();
+    }
+
+    /// <summary>The primary's node also runs the control plane. Returns the function that reverts both.</summary>
+    private static async Task<Func<Task>> TakeSnapshotWithRecordAsync(VolumeFixture volume)
+    {
+        (string node, ReplicatedVolume resource) = (volume.Record.Primary, volume.Volume);
+        await volume.PoolOf(node).TakeSnapshotAsync();
+        byte[] record = await File.ReadAllBytesAsync(volume.Records.Path);
+        return async () =>
+        {
+            await volume[node].KillAsync();
+            await volume.PoolOf(node).RevertAsync();
+            Directory.Delete(volume[node].BufferDirectory, recursive: true);
+            await File.WriteAllBytesAsync(volume.Records.Path, record);
+            volume.Volume = resource;
+            await volume[node].StartAsync();
+            await volume.RestartControlPlaneAsync();
+        };
+    }
+
+    private static async Task BeginSlowResyncAsync(VolumeFixture volume, byte content)
+    {
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), content, lengthMebibytes: 8);
+        await LimitResyncAsync(volume);
+        volume.Intent = VolumeIntent.None with { Resync = volume.Record.Secondary };
+        await volume.UntilAsync(r => r.Status.Resync is { Percent: >= 10 and < 100 }, "a part is copied");
+    }
+
+    private static Task<VolumeOutcome> LimitResyncAsync(VolumeFixture volume)
+    {
+        volume.Volume = volume.Volume with { Spec = volume.Volume.Spec with { Resync = new ResyncSpec { MaxBytesPerSecond = 1 << 20 } } };
+        return volume.UntilAsync(r => r.Plan is { Actions.Count: 0 }, "the limit of resyncs is in force");
     }
 }
