@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Colo.Blocks;
 using Colo.Contracts;
@@ -133,7 +134,9 @@ internal sealed partial class VolumeFront
 
     private async Task FollowAsync(VolumeRecord read)
     {
-        if (read.Term < Volatile.Read(ref linkedTerm))
+        await LoadFormerLinkAsync();
+        (long lastTerm, string? lastNode) = LastLink();
+        if (read.Term < lastTerm)
         {
             recordObstacle = "An old copy of the volume's record was restored. The operator repairs it.";
             return;
@@ -141,6 +144,13 @@ internal sealed partial class VolumeFront
 
         if ((grant == 0 && !TryObtainGrant(read)) || FailIfRevoked(read))
         {
+            return;
+        }
+
+        // A rebuilt record may keep this consumer, although its primary lacks the writes of the last link.
+        if (lastTerm > 0 && (read.RollbackTerm > lastTerm || (read.Term == lastTerm && read.Primary != lastNode)))
+        {
+            Fail("A failover may have discarded acknowledged writes. Recreate the pod.");
             return;
         }
 
@@ -261,15 +271,6 @@ internal sealed partial class VolumeFront
             return $"its disk has {opened.LengthBytes} bytes, not {LengthBytes}";
         }
 
-        if (lastCache is null && spec is { Token: > 0, CacheFile: { } file } && Paths.Exists(file))
-        {
-            // The previous agent may have acknowledged writes that were not flushed.
-            lastCache = await File.ReadAllLinesAsync(file, left) is [var formerNode, var description]
-                ? PrimaryCache.Parse(formerNode, description)
-                : throw new IOException($"{file} is damaged");
-            Interlocked.Increment(ref changes);
-        }
-
         if (lastCache is { } former && opened.Cache.WasAcceptedSince(former))
         {
             Fail("Acknowledged writes may be lost, because a user has accepted a disk with accept-disk. Recreate the pod.");
@@ -280,10 +281,9 @@ internal sealed partial class VolumeFront
             Fail(
                 $"Writes that were not flushed may be lost, because the disk on {target.Primary} lost power or failed. Recreate the pod.");
         }
-        else if (opened.Cache != lastCache)
+        else if (opened.Cache != lastCache || target.Term != linkedTerm)
         {
-            await StoreAsync(opened.Cache);
-            lastCache = opened.Cache;
+            await StoreAsync(opened.Cache, target.Term);
         }
 
         lock (guard)
@@ -293,8 +293,7 @@ internal sealed partial class VolumeFront
                 return end.Reason;
             }
 
-            link = opened;
-            Volatile.Write(ref linkedTerm, target.Term);
+            (link, lastCache, linkedTerm) = (opened, opened.Cache, target.Term);
             Volatile.Write(ref lengthBytes, opened.LengthBytes);
             Signal(ref linked);
         }
@@ -318,8 +317,37 @@ internal sealed partial class VolumeFront
         }
     }
 
-    private Task StoreAsync(PrimaryCache cache) => spec.CacheFile is { } file
-        ? FileThread.RunAsync(() => WholeFile.Replace(file, Encoding.UTF8.GetBytes($"{cache.Node}\n{cache.Description}\n")))
+    private (long Term, string? Node) LastLink()
+    {
+        lock (guard)
+        {
+            return (linkedTerm, lastCache?.Node);
+        }
+    }
+
+    /// <summary>The previous agent may have acknowledged writes that were not flushed. An older one stored no term.</summary>
+    private async Task LoadFormerLinkAsync()
+    {
+        if (following is not null || lastCache is not null || spec is not { Token: > 0, CacheFile: { } file } || !Paths.Exists(file))
+        {
+            return;
+        }
+
+        long term = 0;
+        if (await File.ReadAllLinesAsync(file) is not [var primary, var description]
+            || primary.Split(' ') is not [var formerNode, .. var rest]
+            || (rest is [var text] && !long.TryParse(text, CultureInfo.InvariantCulture, out term)))
+        {
+            throw new IOException($"{file} is damaged");
+        }
+
+        (lastCache, linkedTerm) = (PrimaryCache.Parse(formerNode, description), term);
+        Interlocked.Increment(ref changes);
+    }
+
+    private Task StoreAsync(PrimaryCache cache, long term) => spec.CacheFile is { } file
+        ? FileThread.RunAsync(() => WholeFile.Replace(
+            file, Encoding.UTF8.GetBytes(FormattableString.Invariant($"{cache.Node} {term}\n{cache.Description}\n"))))
         : Task.CompletedTask;
 
     private void Fail(string reason)

@@ -45,6 +45,43 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         Volatile.Read(ref reads).ShouldBeLessThanOrEqualTo(before + 1);
     }
 
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, false)]
+    [InlineData(2, true)]
+    public async Task A_front_fails_if_a_rebuilt_record_keeps_it_on_a_primary_that_may_lack_its_writes(long term, bool restarts)
+    {
+        using TempDirectory directory = new();
+        await using VolumeFront first = Start(Token, directory.File("cache"));
+        (await CompletedAsync(first.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+        await (restarts ? first.DisposeAsync() : default);
+
+        record = record! with { Term = term, Primary = "b", Secondary = "a", RollbackTerm = term, Revision = Token + 1 };
+        frontLink!.End("the former primary is fenced");
+
+        await using VolumeFront? second = restarts ? Start(Token, directory.File("cache")) : null;
+        (await CompletedAsync((second ?? first).FillAsync(0xbb))).ShouldBe(BlockStatus.IoError);
+    }
+
+    [Fact]
+    public async Task A_resumed_front_does_not_return_to_the_primary_of_a_restored_record()
+    {
+        using TempDirectory directory = new();
+        VolumeRecord? backup = record;
+        FailOver();
+        await using (VolumeFront first = Start(Token, directory.File("cache")))
+        {
+            (await CompletedAsync(first.FillAsync(0xaa))).ShouldBe(BlockStatus.Ok);
+        }
+
+        record = backup;
+        int before = Volatile.Read(ref reads);
+        await using VolumeFront resumed = Start(Token, directory.File("cache"));
+        await UntilAsync(() => resumed.Obstacle is null || Volatile.Read(ref reads) > before + 3);
+
+        resumed.Obstacle.ShouldNotBeNull().ShouldContain("An old copy");
+    }
+
     [Fact]
     public async Task A_request_that_a_local_primary_completes_at_once_allocates_nothing()
     {
