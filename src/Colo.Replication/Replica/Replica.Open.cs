@@ -31,7 +31,7 @@ public sealed partial class Replica
         await GrowFilesAsync();
         ReplicaLineage opened = await OpenLineageAsync();
         openedAt = environment.Time.GetTimestamp();
-        if (before.BootId != boot)
+        if (before.BootId.Length > 0 && before.BootId != boot)
         {
             opened.NoteReboot();
         }

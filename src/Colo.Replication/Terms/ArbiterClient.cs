@@ -67,16 +67,15 @@ internal sealed class ArbiterClient(
                         continue;
                     }
 
-                    if (IsOurs(record) && record is { RecordId.Length: > 0, Initialized: false })
+                    if (IsOurs(record) && BeforeServing(record) is var next && next != record)
                     {
-                        RecordChange answer = await UpdateAsync(record, record with { Initialized = true }, token);
-                        if (answer is not { Done: true, Current: { } initialized })
+                        if (await UpdateAsync(record, next, token) is not { Done: true, Current: { } changed })
                         {
                             await Task.Delay(pause, time, token);
                             continue;
                         }
 
-                        record = initialized;
+                        record = changed;
                     }
 
                     // A later edit is left to PollAsync, which acts on it.
@@ -168,6 +167,13 @@ internal sealed class ArbiterClient(
         record => record.SecondaryState == SecondaryState.InSync && record.Content != content,
         record => record with { Content = content },
         token);
+
+    /// <summary>A disk that has rebooted, lost its cache or was accepted may be a snapshot that lacks a part of the fill.</summary>
+    private VolumeRecord BeforeServing(VolumeRecord record) => record with
+    {
+        Initialized = record.Initialized || record.RecordId.Length > 0,
+        Fill = isAccepted || lineage?.Record is { HasNewLife: true } or { HasRebooted: true } ? record.Fill?.Restarted() : record.Fill,
+    };
 
     /// <summary>An edited record must not make an outdated copy promotable. If the update fails, the next poll retries it.</summary>
     private async Task RevertFalseInSyncAsync(VolumeRecord stored, CancellationToken token)

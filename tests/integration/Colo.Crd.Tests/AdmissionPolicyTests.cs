@@ -129,6 +129,7 @@ public sealed class AdmissionPolicyTests(CurrentKubernetes crd)
         await RefusedAsync(fill with { State = FillState.Complete });
         await a.ChangeAsync(r => r with { Fill = fill with { Version = VolumeFill.IdOf("v"), Bytes = 1L << 40 } });
         await a.ChangeAsync(r => r with { Fill = fill with { State = FillState.Copied } });
+        await a.ChangeAsync(r => r with { Fill = fill });
         await control.ChangeAsync(r => r with { Fill = fill with { State = FillState.Complete } });
         await RefusedAsync(fill);
         await a.ChangeAsync(r => r with { SecondaryState = SecondaryState.Stale });

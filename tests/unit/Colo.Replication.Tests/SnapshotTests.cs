@@ -319,6 +319,24 @@ public sealed class SnapshotTests
         clone.Disk.Content.ShouldHold(Offset, 4096, Newer);
     }
 
+    [Theory]
+    [InlineData(FillState.Pending, true, 0)]
+    [InlineData(FillState.Copied, true, 0)]
+    [InlineData(FillState.Pending, false, 4096)]
+    [InlineData(FillState.Complete, true, 4096)]
+    public async Task A_primary_that_may_be_a_snapshot_forgets_the_progress_of_its_fill(FillState state, bool hasRebooted, long bytes)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        VolumeFill fill = new() { State = state, Version = "v", Bytes = 4096 };
+        await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, pair.Arbiter.Record with { Fill = fill }, CancellationToken.None);
+        pair.A.Store.Record = pair.A.Store.Record with { HasRebooted = hasRebooted };
+
+        await pair.OpenPrimaryAsync(pair.A);
+
+        pair.Arbiter.Record.Fill!.Bytes.ShouldBe(bytes);
+    }
+
     private static async Task WriteAsync(LineagePair pair)
     {
         await pair.A.Primary.WriteAsync(Offset, 4096, Newer);

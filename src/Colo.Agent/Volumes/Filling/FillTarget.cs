@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using Colo.Blocks;
 using Colo.Contracts;
-using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -27,8 +26,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     private string content = "";
     private (string Content, FillException Reason, long At)? rejected;
     private volatile FillReport report = new() { Source = request.Source, SourceUid = request.SourceUid, Step = FillStep.Waiting };
-
-    public CacheLosses Losses { get; init; }
 
     public FillReport Report => report;
 
@@ -65,12 +62,12 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     }
 
     public long ResumeOffset(string version) =>
-        saved.Version == OnThisDisk(version) ? Math.Clamp(saved.Bytes, 0, LengthBytes) / ChunkBytes * ChunkBytes : 0;
+        saved.Version == version ? Math.Clamp(saved.Bytes, 0, LengthBytes) / ChunkBytes * ChunkBytes : 0;
 
     /// <summary>Changes the record before the first write. Then erases what an earlier attempt left behind the offset.</summary>
     public async Task BeginAsync(string version, long offsetBytes, CancellationToken token)
     {
-        await SaveAsync(saved with { Version = OnThisDisk(version), Bytes = offsetBytes }, token);
+        await SaveAsync(saved with { Version = version, Bytes = offsetBytes }, token);
         savedAt = null;
         for (long offset = offsetBytes; offset < LengthBytes;)
         {
@@ -195,10 +192,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
         rejected = failure.RejectsContent ? (content, failure, time.GetTimestamp()) : rejected;
         Show(failure.Step, report.DoneBytes, report.TotalBytes, failure.Message);
     }
-
-    /// <summary>A disk that lost power or was accepted may be a snapshot, which lacks a part of the recorded progress.</summary>
-    private string OnThisDisk(string version) =>
-        Losses == default ? version : VolumeFill.IdOf(version, $"{Losses.Count}", $"{Losses.AcceptedDisk}");
 
     private async Task SaveAsync(VolumeFill next, CancellationToken token)
     {

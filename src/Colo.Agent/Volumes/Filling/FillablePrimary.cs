@@ -68,7 +68,7 @@ internal sealed class FillablePrimary(ServedPrimary served, ConsumerGate gate, s
             _ = current?.Stop.CancelAsync();
             IClientDevice disk = served.Replica.OpenClient();
             CancellationTokenSource stop = new(); // never disposed: it holds no timer
-            FillTarget target = new(disk, served.Records, request, time) { Losses = served.Replica.Lineage?.Losses ?? default };
+            FillTarget target = new(disk, served.Records, request, time);
             Task former = filling;
             current = (target, stop);
             filling = Task.Run(async () =>
