@@ -204,6 +204,7 @@ internal sealed partial class Keeper
                 Qemu = qemu.Build,
                 Endpoint = own.State == VmState.Listening ? VmEndpoint.Parser.ParseFrom(own.Endpoint) : null,
                 SecondaryToken = own.SecondaryToken,
+                Revision = own.Revision,
                 Checkpoints = qemu.Checkpoints,
                 LastPause = qemu.LastPause is { } pause ? Wire.Duration.FromTimeSpan(pause) : null,
             };

@@ -28,7 +28,8 @@ public static class VmPlanner
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromMinutes(5);
 
     public static VmPlan Plan(VmInput input) =>
-        NoteProgress(input)
+        RepairRestoredRecord(input)
+        ?? NoteProgress(input)
         ?? TakeOver(input)
         ?? DropSecondary(input)
         ?? DropPrimary(input)
@@ -52,6 +53,15 @@ public static class VmPlanner
         { ShutdownTime: not null } => VmGoal.ShutDown,
         _ => VmGoal.Run,
     };
+
+    /// <summary>A keeper ignores the orders of an older record. Its secondary may be another one than that record names.</summary>
+    private static VmPlan? RepairRestoredRecord(VmInput input) =>
+        input is { Primary: { Answers: true, Report.Revision: var seen }, Record: var record }
+        && seen > record.Revision && seen <= record.Revision + VolumeObserver.MaxRevisionsAhead
+            ? Change(
+                record with { Revision = seen, Secondary = null, Failover = null },
+                new("RecordRestored", "An old copy of the VM's record was restored. The VM continues", IsWarning: true))
+            : null;
 
     private static VmPlan? NoteProgress(VmInput input)
     {
@@ -92,7 +102,7 @@ public static class VmPlanner
     private static VmPlan? TakeOver(VmInput input)
     {
         if (input.Record is not { Secondary: { Stage: InstanceStage.InSync } secondary } record
-            || !input.Disks.All(disk => disk.Primary == secondary.Node)
+            || !input.Disks.All(disk => HasMovedTo(input, disk, secondary.Node))
             || !input.Secondary.Answers || EndOf(secondary, input.Secondary, input.Now) is not null || RolledBack(input) is not null)
         {
             return null;
@@ -290,7 +300,7 @@ public static class VmPlanner
         if (record is { Failover: null, Primary: { } primary, Secondary: { Stage: InstanceStage.InSync } secondary })
         {
             string? reason =
-                input.Disks.FirstOrDefault(disk => disk.Primary == secondary.Node) is { } moved
+                input.Disks.FirstOrDefault(disk => HasMovedTo(input, disk, secondary.Node)) is { } moved
                     ? $"the volume {moved.Volume} has moved to {secondary.Node}"
                 : input.Primary.Hosted?.State == HostedState.Terminating ? $"its pod on {primary.Node} is being deleted"
                 : !input.AcceptsVms(primary.Node) && input.AcceptsVms(secondary.Node) ? $"{primary.Node} is cordoned or excluded"
@@ -447,6 +457,10 @@ public static class VmPlanner
         : seen.Hosted is null ? "it was deleted"
         : seen.SilentFor - seen.AgentSilentFor > KeeperTimeout && !seen.Hosted.IsKeeperUpgrading ? "its keeper does not answer"
         : null;
+
+    /// <summary>A term below the one that the VM has seen is from a restored record, which the volume's reconciler repairs.</summary>
+    private static bool HasMovedTo(VmInput input, ObservedDisk disk, string node) =>
+        disk.Primary == node && input.Record.Machine?.Disks.Any(known => known.Uid == disk.Uid && known.Term > disk.Term) != true;
 
     /// <summary>The guest's memory contradicts such a disk. A QEMU that reconnects at that moment would get no error.</summary>
     private static ObservedDisk? RolledBack(VmInput input) =>

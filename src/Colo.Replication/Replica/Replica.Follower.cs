@@ -178,9 +178,9 @@ public sealed partial class Replica
             await RequireFlushedAsync(CancellationToken.None);
             await CheckBuffersAsync(RecoveryPoint.LastCheckpoint);
         }
-        catch (VolumeFaultException e)
+        catch (VolumeFaultException e) when (e.Kind != VolumeFaultKind.Unavailable)
         {
-            // The promotion flushes again, and reports the fault.
+            // The promotion flushes again, and reports the fault. After a timeout the caller retries, because the VM may have other disks.
             follower.End(e.Message);
         }
     }

@@ -198,6 +198,27 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_restored_record_continues_above_the_revision_that_the_keeper_has_seen()
+    {
+        ObservedInstance keeper = Reports(VmState.Isolated, secondary: 3);
+        keeper.Report!.Revision = 9;
+
+        VmRecord next = VmPlanner.Plan(Pair with { Primary = keeper }).Next.ShouldNotBeNull();
+
+        (next.Revision, next.Primary, next.Secondary).ShouldBe((10, OnA, null));
+    }
+
+    [Fact]
+    public void A_restored_record_of_a_volume_causes_no_takeover()
+    {
+        VmMachine machine = new() { Disks = [.. New.Disks.Select(disk => new VmDisk { Name = "", Volume = "", Uid = disk.Uid, Term = 2 })] };
+        ObservedDisk[] disks = [.. Moved(2).Select(disk => disk with { Term = 1 })];
+        VmInput restored = Pair with { Record = Pair.Record with { Machine = machine }, Disks = disks };
+
+        VmPlanner.Plan(restored).Next.ShouldBeNull();
+    }
+
+    [Fact]
     public void A_drain_is_a_switchover() =>
         VmPlanner.Plan(Settle(Pair with { AcceptsVms = node => node != "a" })).Switchovers.Count.ShouldBe(2);
 
