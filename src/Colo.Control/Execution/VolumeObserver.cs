@@ -123,11 +123,13 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
                 .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
 
+    /// <summary>True if the copy may have writes that the recorded primary lacks, or cannot provide now.</summary>
     private static bool IsAhead(ObservedAgent agent, VolumeRecord record, ObservedAgent? primary) =>
         agent.Volume is { } volume && volume.RecordId == record.RecordId
         && (volume.RecordRevision > record.Revision || volume.Term > record.Term
-            || (primary is { Volume: { } served } && !Rebuild.Descends(
-                ObservedReplica.Reported(primary.Node, served, default), ObservedReplica.Reported(agent.Node, volume, default))));
+            || primary is not { Answers: true, Volume: { Content.Length: > 0 } served }
+            || !Rebuild.Descends(
+                ObservedReplica.Reported(primary.Node, served, default), ObservedReplica.Reported(agent.Node, volume, default)));
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>
     private ObservedAgent RejectImplausible(ObservedAgent agent)

@@ -28,6 +28,29 @@ internal static class CompleteCopy
         return newest;
     }
 
+    /// <summary>
+    /// Names the nodes without a finalizer whose copies may be better than the one that a forced failover would promote. A disk may have
+    /// moved to a node with another name. Null if there are none, or if the user has named the nodes to trust.
+    /// </summary>
+    public static string? AdviceOnStrangers(VolumeInput input, ObservedReplica? complete)
+    {
+        string[] nodes =
+        [
+            .. input.Nodes.Where(n => n.Content.Length > 0 && IsUsable(n) && ReportTrust.IsStranger(input, n.Node))
+                .Where(n => complete is null || !Rebuild.Descends(complete, n)).Select(n => n.Node),
+        ];
+        if (nodes.Length == 0 || input.TrustedNodes.Count > 0
+            || (input.Record is { SecondaryState: SecondaryState.InSync } record && complete?.Node == record.Secondary))
+        {
+            return null;
+        }
+
+        return $"{string.Join(", ", nodes)} is not in the record, but reports a copy that may be the newest. If you trust that report, run "
+            + $"{ReportTrust.Command(input, ReportTrust.ConsentFor(input, nodes))}"
+            + (complete is null ? "" : $". Otherwise run it with {complete.Node} as the node")
+            + $". Then run `{input.FailoverCommand} --force --accept-data-loss {input.Uid}`";
+    }
+
     private static bool IsUsable(ObservedReplica copy) =>
         copy is { Answers: true, PoolFailingFor: null }
         && copy.State is not (ReplicaState.Absent or ReplicaState.WaitingArbiter or ReplicaState.Faulted);

@@ -111,6 +111,13 @@ public static class ConsumerPlanner
         return new() { Consumers = consumers, PodsToCheck = [.. toCheck.Select(c => c.Node)] };
     }
 
+    /// <summary>The nodes that report a grant which only a lost record had. The rebuild decides about them.</summary>
+    internal static IEnumerable<string> OfLostRecord(VolumeInput input) =>
+        input.Intent.Delete && input.Nodes.Any(n => n.State != ReplicaState.Absent)
+        && RecordRecovery.ReasonFor(input) is not null
+            ? input.Fronts.Where(f => f.Access is not null && f.Token > (input.KnownRecord?.Revision ?? 0)).Select(f => f.Node)
+            : [];
+
     /// <summary>Returns why the result of <see cref="Recover"/> must not be written yet, or null.</summary>
     internal static string? AwaitedCheck(VolumeInput input, ConsumerPlan recovered) =>
         recovered.PodsToCheck.Any(n => !input.Pods.ContainsKey(n)) ? "the pods of its consumers are being checked"

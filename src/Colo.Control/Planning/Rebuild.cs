@@ -61,10 +61,18 @@ internal static class Rebuild
     }
 
     public static VolumeAction[] Actions(
-        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) => progress.Step switch
+        RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary, bool isRequested) =>
+            progress.Step switch
     {
         RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
-        RebuildStep.SetAside => [new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)],
+        RebuildStep.SetAside =>
+        [
+            // Only a user may give up writes that the primary lacks. Otherwise the copy is kept for good.
+            new VolumeAction.DeleteReplica(secondary.Node, Math.Max(record.Term, secondary.Term), record)
+            {
+                MayHaveOwnWrites = !isRequested && !Descends(primary, secondary),
+            },
+        ],
         RebuildStep.Fill =>
         [
             new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node),

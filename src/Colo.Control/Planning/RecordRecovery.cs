@@ -149,10 +149,20 @@ internal static class RecordRecovery
             : null;
 
     /// <summary>A primary that was restored from a backup does not know the generation of the newer copy, so it refuses to serve.</summary>
-    private static string ContentFor(VolumeInput input, ObservedReplica primary, ObservedReplica? inSync) =>
-        (primary.Serves ? null : Replicas(input).FirstOrDefault(r => r.IsNewerThan(primary) && ReportTrust.MayBeNamed(input, r.Node)))
-            ?.Content
-        ?? (inSync?.Content == primary.Content ? primary.Content : "");
+    private static string ContentFor(VolumeInput input, ObservedReplica primary, ObservedReplica? inSync)
+    {
+        if (!primary.Serves && Replicas(input).FirstOrDefault(r => r.IsNewerThan(primary) && ReportTrust.MayBeNamed(input, r.Node))
+            is { } newer)
+        {
+            return newer.Content;
+        }
+
+        // A connected secondary reports no content. It has that of its primary.
+        bool isCurrent = inSync is null
+            ? primary is { Serves: true, Suspended: false }
+            : inSync.Content == primary.Content || primary is { State: ReplicaState.Running, Connected: true };
+        return isCurrent ? primary.Content : "";
+    }
 
     /// <summary>Roles never change within a term. So the record is wrong if both of its nodes report the opposite.</summary>
     private static bool HasSwappedRoles(VolumeInput input, VolumeRecord record) =>
@@ -224,9 +234,9 @@ internal static class RecordRecovery
             input.Uid, term, primary.Node, other, state,
             recordId: primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "", initialized: true);
 
-    /// <summary>The agent is unreachable, its pool may be unmounted, or its replica is unreadable.</summary>
+    /// <summary>The agent is unreachable, its pool may be unmounted, or its replica is unreadable or not open yet.</summary>
     private static bool MayHoldUnseenData(VolumeInput input, ObservedReplica node) =>
-        !node.Answers || node is { State: ReplicaState.Faulted, Term: 0 }
+        !node.Answers || node is { State: ReplicaState.Faulted, Term: 0 } or { IsOpening: true }
             || (node.State == ReplicaState.Absent && input.Holders.Contains(node.Node));
 
     private static ObservedReplica[] Replicas(VolumeInput input) =>

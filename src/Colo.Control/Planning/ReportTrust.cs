@@ -21,7 +21,10 @@ public static class ReportTrust
     internal static string Advice(VolumeInput input, string consent) =>
         "If the record was restored from a backup and you trust this report, run " + (input.Candidates is null
             ? $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}`"
-            : $"`kubectl annotate --overwrite rvol -n {input.Metadata.Namespace} {input.Metadata.Name} {Annotation}={consent}`");
+            : Command(input, consent));
+
+    internal static string Command(VolumeInput input, string consent) =>
+        $"`kubectl annotate --overwrite rvol -n {input.Metadata.Namespace} {input.Metadata.Name} {Annotation}={consent}`";
 
     /// <summary>Nodes outside a confirmed record that contradict it or its primary. Their copies are neither used nor deleted.</summary>
     internal static ObservedReplica[] Ignored(VolumeInput input) => input is { IsRecordConfirmed: true, KnownRecord: { } known }
@@ -30,7 +33,7 @@ public static class ReportTrust
 
     /// <summary>A restored record soon reaches the revision of the lost one. Only the generations then show the writes since.</summary>
     private static bool IsOtherBranch(VolumeInput input, VolumeRecord record, ObservedReplica copy) =>
-        IsStranger(input, copy.Node) && input.Replica(record.Primary) is { } primary && !Rebuild.Descends(primary, copy);
+        IsStranger(input, copy.Node) && input.Replica(record.Primary) is { Serves: true } primary && !Rebuild.Descends(primary, copy);
 
     /// <summary>True if a rebuilt record may name the node. Without any record, the finalizers say which nodes were given a copy.</summary>
     internal static bool MayBeNamed(VolumeInput input, string node) =>

@@ -35,7 +35,8 @@ internal static class Takeover
         }
 
         // The record says InSync, so the latest data is complete. If a resync is running anyway, the candidate rejects the check.
-        RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary
+        // The record was restored then, and a forced failover gets the content from before that resync.
+        RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary && !isForced
             ? requested
             : PointFor(candidate, requested);
         return

@@ -39,6 +39,11 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         FailoverDecision? failover = input.Intent.Failover is { } request && request.OfTerm == record.Term
             ? FailoverPolicy.Requested(input.Spec, input.Uid, record, primary, secondary, complete, request, input.FailoverCommand)
             : null;
+        if (failover is { IsForced: true } && !primary.Serves && Control.CompleteCopy.AdviceOnStrangers(input, complete) is { } advice)
+        {
+            failover = failover with { Verdict = FailoverVerdict.Refused, Reason = advice };
+        }
+
         PrimaryVerdict verdict = FailureDetector.EvaluatePromotion(record, primary, secondary, input)
             ?? FailureDetector.EvaluateStall(record, primary, secondary, input)
             ?? FailureDetector.Evaluate(primary, secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);

@@ -11,14 +11,15 @@ public static class VolumePlanner
     public static VolumePlan Plan(VolumeInput input)
     {
         ConsumerPlan consumers = ConsumerPlanner.Plan(input);
-        if (input.Intent.Delete && consumers.Consumers.Count == 0 && input.UnfinishedCopy is null)
+        string[] inUseOn = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
+        if (input.Intent.Delete && inUseOn.Length == 0 && input.UnfinishedCopy is null)
         {
             return Deletion.Plan(input) with { Consumers = consumers };
         }
 
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
         VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input));
-        string users = string.Join(" and ", consumers.Consumers.Select(c => c.Node));
+        string users = string.Join(" and ", inUseOn);
         string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
             : $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
         return plan with
@@ -38,8 +39,13 @@ public static class VolumePlanner
             return PlanFromReports(input);
         }
 
-        VolumePlan plan = PlanFromReports(input with { Nodes = [.. input.Nodes.Except(ignored)] });
+        // Such a node must not become the new secondary either, because that would replace its copy.
         string[] nodes = [.. ignored.Select(n => n.Node)];
+        VolumePlan plan = PlanFromReports(input with
+        {
+            Nodes = [.. input.Nodes.Except(ignored)],
+            Candidates = input.Candidates?.Select(n => nodes.Contains(n.Name) ? n with { Excluded = true } : n).ToArray(),
+        });
         string consent = ReportTrust.ConsentFor(input, input.TrustedNodes.Where(n => input.Replica(n) is not null).Union(nodes));
         return plan.Consent is not null ? plan : plan with
         {
@@ -106,8 +112,8 @@ public static class VolumePlanner
             VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
-            VolumeState.Rebuilding =>
-                Act(state, diagnosis.Rebuild!.Reason + Refusal(primary), Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
+            VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary),
+                Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!, isRequested: input.Intent.Resync is not null)),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}. It may have lost writes, so it is no longer in sync",
                 new VolumeAction.DetachSecondary(primary.Node, record.Term)),
@@ -275,8 +281,12 @@ public static class VolumePlanner
         ObservedReplica successor = (byRequest ? manual!.Successor : null) ?? secondary!;
         RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
         string reason = byRequest ? $"failover requested: {manual!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
-        return Act(
-            VolumeState.TakingOver, reason, Takeover.Steps(record, successor, point, reason, isForced: byRequest && manual!.IsForced)) with
+        string advice = !byRequest && successor is { State: ReplicaState.Syncing, HoldsOlder: true }
+            ? $". If it refuses because a resync has begun, `{input.FailoverCommand} --force --accept-data-loss {input.Uid}` promotes its "
+                + "content from before that"
+            : "";
+        bool isForced = byRequest && manual!.IsForced;
+        return Act(VolumeState.TakingOver, reason + advice, Takeover.Steps(record, successor, point, reason, isForced: isForced)) with
         {
             IfRefused = diagnosis.Primary is { Role: Role.Secondary, State: not ReplicaState.Faulted, PoolFailingFor: null }
                 && record.SecondaryState == SecondaryState.InSync
@@ -304,8 +314,10 @@ public static class VolumePlanner
     }
 
     private static string NoFailoverReason(VolumeInput input, VolumeDiagnosis diagnosis) =>
-        input.Record!.SecondaryState != SecondaryState.InSync && diagnosis.CompleteCopy is { } copy
-        && !Rebuild.Descends(diagnosis.Primary, copy)
+        CompleteCopy.AdviceOnStrangers(input, diagnosis.CompleteCopy) is { } advice ? advice
+        : input.Record!.SecondaryState != SecondaryState.InSync && diagnosis.CompleteCopy is { } copy
+            && diagnosis.Primary is { State: ReplicaState.Faulted, Suspended: true }
+            && !Rebuild.Descends(diagnosis.Primary, copy) && Rebuild.Descends(copy, diagnosis.Primary)
             ? $"the record does not name a copy in sync, but {copy.Node} has writes that {diagnosis.Primary.Node} lacks. "
                 + $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}` promotes it, and discards the copy on "
                 + diagnosis.Primary.Node

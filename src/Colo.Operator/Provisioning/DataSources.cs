@@ -3,6 +3,7 @@ using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
+using Colo.Operator.Volumes;
 using Grpc.Core;
 using k8s;
 using k8s.Models;
@@ -92,13 +93,17 @@ internal sealed class DataSources(IKubernetes api, ClusterWatch cluster, Operato
     private static bool HasContent(Resource<ReplicatedVolume> volume) =>
         volume.Value.Status is { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } };
 
+    private static bool HasLostRecord(Resource<ReplicatedVolume> volume) =>
+        volume.Value.Status?.RecordRevision is null && volume.Metadata.Finalizers?.Any(VolumeFinalizers.IsOfNode) == true;
+
     /// <summary>
     /// A copy that is too small can never finish. Any other failure is retried. The phase Deleting is published before the first replica is
     /// deleted, so a later copy cannot stop a deletion that has begun.
     /// </summary>
     private bool IsNeededBy(Resource<ReplicatedVolume> source, Resource<ReplicatedVolume> copy) =>
-        !copy.IsBeingDeleted && !HasContent(copy) && HasContent(source) && source.Value.Status is { Phase: not VolumePhase.Deleting } status
-        && copy.Value.Spec.Size.Bytes >= (status.Size?.Bytes ?? 0)
+        !copy.IsBeingDeleted && !HasContent(copy) && (HasContent(source) || HasLostRecord(source))
+        && source.Value.Status is not { Phase: VolumePhase.Deleting }
+        && copy.Value.Spec.Size.Bytes >= (source.Value.Status?.Size?.Bytes ?? 0)
         && copy.Value.Spec.Source switch
         {
             { Volume: { } name } => source.Key == new ObjectKey(copy.Key.Namespace, name),
