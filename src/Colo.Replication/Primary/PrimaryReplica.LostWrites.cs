@@ -162,7 +162,7 @@ public sealed partial class PrimaryReplica
             return;
         }
 
-        // A secondary that is recorded as Syncing cannot take over. The control plane must start it, so that it can be attached.
+        // A secondary that is not recorded as InSync cannot take over. The control plane must start it, so that it can be attached.
         awaitsTakeover = IsRecordedInSync;
         long began = time.GetTimestamp();
         while (serve.State == from && !serve.IsOver && time.GetElapsedTime(began) < options.TakeoverTimeout)

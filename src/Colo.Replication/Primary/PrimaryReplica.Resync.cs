@@ -105,8 +105,8 @@ public sealed partial class PrimaryReplica
 
     /// <summary>A copy grows only to the size in the record. So the record was reverted together with this node.</summary>
     private bool HasForgottenGrowth(IReplicationLink link) =>
-        serve.State == ServeState.Waiting && records.Current is { SecondaryState: SecondaryState.InSync } record
-        && record.Secondary == link.PeerNode && link.LengthBytes > Math.Max(LengthBytes, record.MinSizeBytes);
+        serve.State == ServeState.Waiting && records.Current is { } record && record.Secondary == link.PeerNode
+        && link.LengthBytes > Math.Max(LengthBytes, record.MinSizeBytes);
 
     private Task NoteRolledBackAsync()
     {

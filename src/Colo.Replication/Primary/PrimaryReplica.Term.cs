@@ -77,11 +77,10 @@ public sealed partial class PrimaryReplica
             return false;
         }
 
-        // If the record was reverted together with this node, the resync may have ended long ago.
+        // The record may have been reverted together with this node, or rebuilt from its report. The secondary may be the newer copy.
         VolumeRecord record = records.Current!;
         bool waits = record.SecondaryState == SecondaryState.InSync
-            || (isReopened && record.SecondaryState == SecondaryState.Syncing
-                && lineage is { Record: { MayBeReverted: true, PeerNode: var peer } } && peer == record.Secondary);
+            || (isReopened && lineage is { Record: { MayBeReverted: true, PeerNode: var peer } } && peer == record.Secondary);
         if (!waits && lineage is not null)
         {
             // The previous process may have died after it recorded Stale and before it started the map.

@@ -5,9 +5,6 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
-    /// <summary>Enough to write back the largest buffer, and shorter than the control plane's limit for a call.</summary>
-    private static readonly TimeSpan RestoreTimeout = TimeSpan.FromMinutes(1);
-
     public Task ReleaseAsync(long term, CancellationToken token) => SerialAsync(
         async () =>
         {
@@ -47,13 +44,15 @@ public sealed partial class Replica
                     : fault ?? (lineage is null && files.HasDisk ? "it is closed, so its content was not compared" : null);
                 if (reason is not null)
                 {
-                    if (!await TryRestoreOlderContentAsync())
+                    // Only the disk is set aside, and its complete content may be in the buffers.
+                    await (fault is null && secondary is { } role ? role.RestoreOlderContentAsync() : Task.CompletedTask);
+                    if (lineage is { Record.Target.IsNone: false })
                     {
                         reason += ". Its disk is inconsistent, because a resync was interrupted";
                     }
 
                     // A copy that the record names is rebuilt because it is damaged, or at a user's request.
-                    await SetAsideAsync(reason, isForGood: hasOwnWrites && record!.Secondary != environment.NodeName);
+                    await SetAsideAsync(reason, isForGood: request.SetAside || (hasOwnWrites && record!.Secondary != environment.NodeName));
                     return;
                 }
             }
@@ -143,24 +142,6 @@ public sealed partial class Replica
             return (await metadata.GetOrLoadAsync()) is not null || !files.HasDisk;
         }
         catch (Exception e) when (e is VolumeFaultException { Kind: VolumeFaultKind.Damaged } || (e is IOException && ignoresIoError))
-        {
-            return false;
-        }
-    }
-
-    /// <summary>Undoes an interrupted resync, because only the disk is set aside. False if the disk stays half copied.</summary>
-    private async Task<bool> TryRestoreOlderContentAsync()
-    {
-        if (lineage is not { Record.Target.IsNone: false })
-        {
-            return true;
-        }
-
-        try
-        {
-            return secondary is { Replica.HoldsOlder: true } role && await role.RestoreOlderContentAsync(RestoreTimeout);
-        }
-        catch (Exception e) when (FaultMapping.IsExpected(e))
         {
             return false;
         }

@@ -73,11 +73,11 @@ public sealed partial class Replica
         await GrowForPromotionAsync(record);
         spec = spec with { SizeBytes = SizeBytes };
 
-        // The node may have lost power since it was checked.
-        string? loss = MayMissWrites && before.ForcedTerm != term && record!.SecondaryState == SecondaryState.InSync
-            ? PrimaryReplica.MissesWrites
-            : null;
-        if ((loss ?? OlderCopyRefusal(record!) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+        // The node may have lost power since it was checked. As in the check, a user may have accepted any loss.
+        string? loss = before.ForcedTerm == term ? null
+            : MayMissWrites && record!.SecondaryState == SecondaryState.InSync ? PrimaryReplica.MissesWrites
+            : OlderCopyRefusal(record!);
+        if ((loss ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
         {
             // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
             // still be resynced.

@@ -9,6 +9,9 @@ namespace Colo.Replication;
 /// <summary>Owns the <see cref="SecondaryReplica"/>, its disk and its exports, until it is closed or promoted.</summary>
 public sealed class SecondaryRole
 {
+    /// <summary>Shorter than the 5 seconds that the control plane allows for the deletion of a leftover.</summary>
+    private static readonly TimeSpan RestoreWait = TimeSpan.FromSeconds(3);
+
     private readonly IReplicaEnvironment environment;
     private readonly ReplicaMetadata metadata;
     private readonly IReplicaFiles files;
@@ -175,14 +178,22 @@ public sealed class SecondaryRole
         return PrimaryStorage.Promoted(disk, replica, async () => await secondaryVmDisk.CloseAsync(TimeSpan.Zero));
     }
 
-    /// <summary>Writes the content from before a resync back to the disk. This object must be closed afterwards.</summary>
-    internal async Task<bool> RestoreOlderContentAsync(TimeSpan limit)
+    /// <summary>Undoes an interrupted resync, if the buffers hold the content from before it. That ends replication.</summary>
+    /// <exception cref="VolumeFaultException">The content is still being written back. That continues, also after a restart.</exception>
+    internal async Task RestoreOlderContentAsync()
     {
-        await DisconnectPrimaryAsync();
-        await MapFaultsAsync(
-            async () => await replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
-        replica.EndCommit(after: limit);
-        return await replica.CommitCompletion;
+        if (replica.HoldsOlder && !lineage.Record.Target.IsNone)
+        {
+            await DisconnectPrimaryAsync();
+            await MapFaultsAsync(
+                async () => await replica.StopAsync(new(metadata.Current.HighestTerm), failover: true, RecoveryPoint.LastCheckpoint));
+        }
+
+        Task restored = replica.CommitCompletion;
+        if (!restored.IsCompleted && await Task.WhenAny(restored, Task.Delay(RestoreWait, environment.Time)) != restored)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Unavailable, "its content from before the resync is being restored. Try again");
+        }
     }
 
     /// <summary>Continues a promotion that a restart interrupted. Fails if the disk may be inconsistent.</summary>
