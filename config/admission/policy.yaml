@@ -63,7 +63,7 @@ spec:
     - expression: >-
         !has(variables.before.recordFill) ? !has(variables.after.recordFill) : has(variables.after.recordFill)
         && (variables.after.recordFill == variables.before.recordFill
-        || (variables.before.recordFill.state == 'Pending' && variables.after.recordFill.state in ['Pending', 'Copied']
+        || (variables.before.recordFill.state != 'Complete' && variables.after.recordFill.state in ['Pending', 'Copied']
         && variables.after.recordFill.source == variables.before.recordFill.source
         && variables.after.recordFill.sourceUid == variables.before.recordFill.sourceUid
         && size(variables.after.recordFill.version) <= 32))
