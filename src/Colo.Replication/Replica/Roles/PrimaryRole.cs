@@ -367,8 +367,9 @@ public sealed class PrimaryRole
                 ? mode
                 : throw new ReplicationException(ReplicationFault.NeedsResync, "the secondary has lost writes and needs a full copy");
         }
-        catch (ReplicationException)
+        catch
         {
+            // Also if the call is cancelled. The secondary would otherwise report a connected primary for good.
             await connected.DisposeAsync();
             throw;
         }
