@@ -202,8 +202,9 @@ public sealed class ReplicaRegistry(
             string[] all = [.. found];
             adoptions.Add(CallAsync(found.Key, all[0], async replica =>
             {
-                await replica.AdoptAsync(
-                    all.Length > 1 ? $"the replica exists in the pools {string.Join(" and ", all)}. Move one of them away" : null);
+                await replica.AdoptAsync(all.Length > 1
+                    ? $"the replica exists in the pools {string.Join(" and ", all)}. Move one of them away, and restart the agent"
+                    : null);
                 return Post(replica);
             }));
         }

@@ -4,6 +4,8 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
+    private volatile string? openRefusal;
+
     public async Task<bool> PrepareAsync(ReplicaSpec spec, CreatePolicy policy, CancellationToken token)
     {
         if (policy == CreatePolicy.AsStored)
@@ -43,6 +45,7 @@ public sealed partial class Replica
 
         async Task PrepareOnceAsync()
         {
+            RequireOpenable();
             _ = await metadata.GetOrLoadAsync();
             RequireTerm(spec.Term, mayRaise: true);
             GuardedRecordStore records = RecordsOf(spec);
@@ -57,7 +60,7 @@ public sealed partial class Replica
     }
 
     /// <summary>Opens the replica after a restart of the agent. A failure is not thrown. It becomes the replica's fault.</summary>
-    /// <param name="refusal">If not null, the replica is not opened and reports this fault.</param>
+    /// <param name="refusal">If not null, the replica reports this fault, and is not opened until the agent restarts.</param>
     public Task AdoptAsync(string? refusal = null) => SerialAsync(() => AdoptLockedAsync(refusal));
 
     private async Task<bool> PrepareLockedAsync(ReplicaSpec spec, CreatePolicy policy, VolumeRecord? record)
@@ -234,6 +237,7 @@ public sealed partial class Replica
     /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
     private async Task OpenAsStoredAsync(CancellationToken token)
     {
+        RequireOpenable();
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
         if (IsOpen)
         {
@@ -251,6 +255,14 @@ public sealed partial class Replica
         await OpenOrFaultAsync("found again", () => metadata.UpdateAsync(s => s with { Released = false }));
     }
 
+    private void RequireOpenable()
+    {
+        if (openRefusal is not null)
+        {
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, openRefusal);
+        }
+    }
+
     private async Task AdoptLockedAsync(string? refusal)
     {
         // The status shows this fault while the disk hangs.
@@ -261,11 +273,8 @@ public sealed partial class Replica
             StoredReplica found = await metadata.LoadAsync()
                 ?? throw new VolumeFaultException(
                     VolumeFaultKind.Damaged, $"{files.Disk} exists without {files.State}, so its content is unknown");
-            if (refusal is not null)
-            {
-                throw new VolumeFaultException(VolumeFaultKind.Damaged, refusal);
-            }
-
+            openRefusal = refusal;
+            RequireOpenable();
             if (!found.Released)
             {
                 await OpenAsync("adopted");
