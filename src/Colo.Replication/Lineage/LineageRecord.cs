@@ -125,6 +125,10 @@ public sealed record LineageRecord
     /// <summary>The last sync point that this content has in common with the copy on that node. 0 if unknown.</summary>
     internal long SyncPointWith(string node) => node == PeerNode ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;
 
+    /// <summary>The node on which this replica knew that copy. A disk may have moved to a node with another name since.</summary>
+    internal string FormerNodeOf(string node, LineageRecord copy) =>
+        node == PeerNode || Copies.Any(c => c.Node == node) ? node : Copies.FirstOrDefault(c => c.Content == copy.Current).Node ?? node;
+
     /// <summary>True if the copy on that node is older than this one remembers it, because it was reverted to a snapshot.</summary>
     internal bool HasSeenNewer(string node, LineageRecord other) => node == PeerNode && other.SyncPoint < PeerSyncPoint;
 

@@ -317,7 +317,7 @@ public sealed class ReplicaLineage
 
         bool isNamed = !record.Base.IsNone && plan != AttachPlan.Full;
         GenerationId from = isNamed ? record.Base : plan == AttachPlan.Bitmap ? record.MapStart : newGeneration();
-        if (!record.Attached || !isNamed)
+        if (!record.Attached || record.MayBeReverted || !isNamed)
         {
             // Begin a generation, so that a backup from before this attach can be recognized.
             next = next.Begin(newGeneration());

@@ -61,7 +61,7 @@ public sealed partial class PrimaryReplica
 
         LineageRecord own = lineage.Record;
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
-        long common = own.SyncPointWith(link.PeerNode);
+        long common = own.SyncPointWith(own.FormerNodeOf(link.PeerNode, peer.Record));
         bool isReverted = common > 0 && common < peer.Record.PeerSyncPoint;
         bool isDiscarded = peer.Record.Term < Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))

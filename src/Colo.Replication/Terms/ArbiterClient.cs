@@ -94,13 +94,14 @@ internal sealed class ArbiterClient(
 
     /// <summary>
     /// Raises the revision. An update that a former process of this primary has sent may still be on its way. It
-    /// then fails its compare-and-swap. If this copy has served degraded, an InSync is an edit, and is reverted. With a new life it may
+    /// then fails its compare-and-swap. If this copy has served degraded, an InSync is an edit, and is reverted. After a reboot it may
     /// instead be a snapshot from before the end of the resync. The attach then decides.
     /// </summary>
     public Task<RecordOutcome> FenceFormerUpdatesAsync(CancellationToken token) => ChangeAsync(
         null,
         record => record.Secondary.Length > 0,
-        record => record.SecondaryState == SecondaryState.InSync && lineage is { Record: { ServedAlone: true, HasNewLife: false } }
+        record => record.SecondaryState == SecondaryState.InSync
+            && lineage is { Record: { ServedAlone: true, HasNewLife: false, MayBeReverted: false } }
             ? MakeStale(record)
             : record,
         token);

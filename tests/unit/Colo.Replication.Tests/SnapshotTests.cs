@@ -319,6 +319,39 @@ public sealed class SnapshotTests
         clone.Disk.Content.ShouldHold(Offset, 4096, Newer);
     }
 
+    [Fact]
+    public async Task A_reverted_primary_does_not_overwrite_the_newer_copy_if_that_has_moved_to_another_node()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.CloseAsync(pair.A);
+        LineageRecord seen = pair.B.Store.Record;
+        LineagePair.Node moved = new("c") { Store = pair.B.Store.AfterPowerLoss() };
+        moved.Store.Record = seen with { SyncPoint = seen.SyncPoint + 3, PeerSyncPoint = seen.SyncPoint + 2 };
+        PrimaryReplica primary = await pair.OpenPrimaryAsync(pair.A);
+        await primary.DetachSecondaryAsync(primary.Term);
+        await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, pair.Arbiter.Record with { Secondary = "c" }, CancellationToken.None);
+        await pair.OpenSecondaryAsync(moved);
+
+        (await Should.ThrowAsync<ReplicationException>(() => pair.SyncAsync(pair.A, moved))).Fault.ShouldBe(ReplicationFault.Unrelated);
+    }
+
+    [Fact]
+    public async Task The_record_rejects_a_snapshot_of_a_primary_that_was_shut_down_during_a_resync()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        await pair.AttachAsync(
+            pair.A, pair.B, AttachMode.Full, link => link.Gate = (op, _) => op == "flush" ? Task.Delay(-1) : Task.CompletedTask);
+        await pair.KillAsync(pair.A);
+        LineageRecord old = pair.A.Store.Record = pair.A.Store.Record with { HasRebooted = true };
+        await pair.OpenPrimaryAsync(pair.A);
+
+        await pair.SyncAsync(pair.A, pair.B);
+
+        old.Knows(pair.Arbiter.Record.Content).ShouldBeFalse();
+    }
+
     [Theory]
     [InlineData(FillState.Pending, true, 0)]
     [InlineData(FillState.Copied, true, 0)]
