@@ -48,10 +48,15 @@ public sealed record VolumeEvent(string Reason, string Message, bool IsWarning =
 public sealed record ReconcileDecision(
     VolumePlan? Plan, VolumeInput Input, VolumeObservation Seen, ReplicatedVolumeStatus Status, IReadOnlyList<SettledRequest> Settled)
 {
-    /// <summary>Nodes that need a finalizer, because the actions may leave data on them.</summary>
+    /// <summary>Nodes that need a finalizer, because the actions may leave data on them, or they hold a recorded copy.</summary>
     public IEnumerable<string> Nodes => (Plan?.Actions ?? [])
         .Where(a => a is not (VolumeAction.DeleteReplica or VolumeAction.FindReplica))
-        .Select(ActionExecutor.NodeOf).OfType<string>().Distinct(StringComparer.Ordinal);
+        .Select(ActionExecutor.NodeOf).OfType<string>().Union(NodesInService, StringComparer.Ordinal);
+
+    /// <summary>The nodes of a volume that is in sync. `kubectl replace` removes their finalizers.</summary>
+    private IEnumerable<string> NodesInService => Plan is { IsInSync: true } && Input.Record is { } record
+        ? [record.Primary, record.Secondary]
+        : [];
 
     /// <summary>The state as a log entry. It omits messages that keep changing while the state lasts.</summary>
     public VolumeEvent StateEvent => Plan switch

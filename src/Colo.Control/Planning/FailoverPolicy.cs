@@ -63,6 +63,15 @@ public static class FailoverPolicy
             return Refuse("a forced failover needs --accept-data-loss", point);
         }
 
+        // The command may come late, or a second time. The resync shows that the primary is back and has all writes of that copy.
+        if (primary is { State: ReplicaState.Syncing, Connected: true, PoolFailingFor: null, ResyncObstacle.Length: 0 }
+            && survivor is { HoldsOlder: true } && record.SecondaryState != SecondaryState.InSync)
+        {
+            return new(
+                FailoverVerdict.Wait,
+                $"{primary.Node} serves and resyncs {survivor.Node}. To discard its writes anyway, stop its agent first", point);
+        }
+
         ObservedReplica? successor = complete ?? survivor;
         bool isRecorded = successor is null || successor.Node == record.Secondary;
         point = request.RecoveryPoint ?? DefaultPoint(spec, successor);

@@ -67,6 +67,8 @@ public static class FailureDetector
         VolumeRecord record, ObservedReplica primary, ObservedReplica? secondary, VolumeInput input) =>
         primary.IsSecondaryOf(record.Term)
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
+        : primary is { Answers: true, Term: > 0 } && primary.Term < record.Term && secondary?.IsPrimaryOf(record.Term) == true
+            ? new(PrimaryHealth.Faulted, default, $"the copy of term {record.Term} is on {secondary.Node}. Were the disks swapped?")
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted && secondary is not { MayMissWrites: true }
             && FailoverPolicy.Automatic(input.Spec, record, secondary).Verdict == FailoverVerdict.Allowed
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")

@@ -81,10 +81,14 @@ public static class Replacement
             }
             : node;
 
-    /// <summary>Detaches first. Otherwise the primary would record the old secondary again at the end of a resync.</summary>
-    public static VolumeAction Step(VolumeRecord record, ObservedReplica primary, string target, string reason) =>
-        IsAttached(primary)
-            ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
+    /// <summary>
+    /// Detaches first. Otherwise the primary would record the old secondary again at the end of a resync. A copy with writes of its own
+    /// that a user has admitted is set aside, because the resync might overwrite it.
+    /// </summary>
+    public static VolumeAction Step(VolumeInput input, VolumeRecord record, ObservedReplica primary, string target, string reason) =>
+        IsAttached(primary) ? new VolumeAction.DetachSecondary(primary.Node, record.Term)
+            : Leftovers(input, record).FirstOrDefault(
+                l => l.MayHaveOwnWrites && l.Node == target && input.TrustedNodes.Contains(target)) is { } setAside ? setAside
             : new VolumeAction.ReplaceRecord(
                 record, record with { Secondary = target, SecondaryState = SecondaryState.Syncing, Initialized = true }, reason);
 
@@ -94,7 +98,7 @@ public static class Replacement
 
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
-    public static IEnumerable<VolumeAction> Leftovers(VolumeInput input, VolumeRecord record) =>
+    public static IEnumerable<VolumeAction.DeleteReplica> Leftovers(VolumeInput input, VolumeRecord record) =>
         from node in input.Nodes
         where node is { Answers: true, IsOpening: false } && node.Node != record.Primary && node.Node != record.Secondary
         where node.State != ReplicaState.Absent || input.Holders.Contains(node.Node)

@@ -111,7 +111,7 @@ public static class VolumePlanner
             VolumeState.SpecInvalid => Wait(state, diagnosis.SpecFault!, IdleRecheck),
             VolumeState.Growing => Act(state, diagnosis.Growth!.Progress.Message, diagnosis.Growth.Actions),
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",
-                Replacement.Step(record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
+                Replacement.Step(input, record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary),
                 Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!, isRequested: input.Intent.Resync is not null)),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
@@ -385,6 +385,7 @@ public static class VolumePlanner
         && diagnosis.Primary is
             { Answers: true, State: ReplicaState.Faulted or ReplicaState.Absent, PoolFailingFor: null }
         && !(diagnosis.Primary.Suspended && input.Record!.SecondaryState == SecondaryState.InSync)
+        && !(diagnosis.Primary.Term < input.Record!.Term && diagnosis.Secondary?.IsPrimaryOf(input.Record.Term) == true)
             ? Open(input, diagnosis.Primary, mustExist: true)
             : null;
 

@@ -84,7 +84,8 @@ internal sealed class VolumeWorker(
         }
 
         // 3. Ensure finalizers. From here on, a deletion waits until the side effects are undone.
-        if (plan.Actions.Count > 0 && !session.Volume.IsBeingDeleted && !await finalizers.EnsureAsync(session, decision.Nodes, token))
+        if ((plan.Actions.Count > 0 || plan.IsInSync) && !session.Volume.IsBeingDeleted
+            && !await finalizers.EnsureAsync(session, decision.Nodes, token))
         {
             return Soon;
         }

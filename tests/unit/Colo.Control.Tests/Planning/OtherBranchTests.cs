@@ -37,6 +37,15 @@ public sealed class OtherBranchTests
     public void A_forced_failover_promotes_the_node_that_the_user_trusts(string node) =>
         VolumePlanner.Plan(MovedPool with { Intent = Force, TrustedNodes = [node] }).Failover!.Successor!.Node.ShouldBe(node);
 
+    [Fact]
+    public void A_forced_failover_promotes_the_trusted_node_even_if_the_copies_have_diverged()
+    {
+        ObservedReplica diverged = MovedPool.Nodes[1] with { Content = "other", FormerContents = ["old"] };
+        VolumeInput input = MovedPool with { Nodes = [MovedPool.Nodes[0], diverged, MovedPool.Nodes[2]], TrustedNodes = ["node-c"] };
+
+        VolumePlanner.Plan(input with { Intent = Force }).Failover!.Successor!.Node.ShouldBe("node-c");
+    }
+
     [Theory]
     [InlineData("old", false)]
     [InlineData("other", true)]
@@ -48,6 +57,44 @@ public sealed class OtherBranchTests
             Given.Primary(stage: ReplicaState.Fenced) with { Node = "node-b", Content = content });
 
         plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.DeleteReplica>().MayHaveOwnWrites.ShouldBe(isKept);
+    }
+
+    [Fact]
+    public void The_status_names_a_faulted_copy_of_a_primary_on_a_node_with_another_name()
+    {
+        ObservedReplica copied = Given.Primary(stage: ReplicaState.Faulted) with { Node = "node-c", Error = "use accept-disk" };
+
+        VolumePlanner.Plan(MovedPool with { Nodes = [.. MovedPool.Nodes.Take(2), copied] }).Message.ShouldContain("use accept-disk");
+    }
+
+    [Fact]
+    public void A_trusted_copy_with_writes_of_its_own_is_set_aside_before_its_node_gets_the_secondary()
+    {
+        ObservedReplica primary = Given.Primary(stage: ReplicaState.Degraded) with { Content = "other" };
+        VolumeInput input = MovedPool with { Nodes = [primary, MovedPool.Nodes[2]], TrustedNodes = ["node-c"] };
+
+        Replacement.Step(input, input.Record!, primary, "node-c", "").ShouldBeOfType<VolumeAction.DeleteReplica>()
+            .MayHaveOwnWrites.ShouldBeTrue();
+    }
+
+    [Fact]
+    public void An_older_copy_does_not_serve_if_the_disks_were_swapped()
+    {
+        VolumePlan plan = Given.Plan(
+            Given.Record(SecondaryState.Stale),
+            Given.Primary(term: 6, ReplicaState.Fenced) with { Connected = false, Content = "old" },
+            Given.Primary(term: 7, ReplicaState.Fenced) with { Node = "node-b", Content = "new", FormerContents = ["old"] });
+
+        (plan.State, plan.Actions.Count).ShouldBe((VolumeState.PrimaryLost, 0));
+    }
+
+    [Fact]
+    public void A_forced_failover_waits_while_the_primary_is_back_and_resyncs_that_copy()
+    {
+        ObservedReplica resyncing = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true, Content = "old" };
+
+        Given.Plan(Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), resyncing, intent: Force)
+            .Failover!.Verdict.ShouldBe(FailoverVerdict.Wait);
     }
 
     [Fact]
