@@ -247,7 +247,7 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
         ToolResult check = await Tool.RunAsync("qemu-img", "check", "-U", "--image-opts", overDisk);
 
         // 3: clusters that are reserved and not used yet count as leaked; a corrupt image would be 2.
-        check.ExitCode.ShouldBeOneOf(0, 3);
+        check.ExitCode.ShouldBeOneOf([0, 3], check.ToString());
         ToolResult read = await Tool.RunAsync("qemu-io", "-r", "-U", "--image-opts", "-c", "read -P 0x81 0 64k", overDisk);
         read.EnsureSuccess().ShouldNotContain("verification failed");
     }

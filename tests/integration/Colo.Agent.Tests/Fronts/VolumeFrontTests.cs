@@ -57,7 +57,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         await (restarts ? first.DisposeAsync() : default);
 
         record = record! with { Term = term, Primary = "b", Secondary = "a", RollbackTerm = term, Revision = Token + 1 };
-        frontLink!.End("the former primary is fenced");
+        disks.Remove("a");
+        frontLink!.End("the former primary is gone");
 
         await using VolumeFront? second = restarts ? Start(Token, directory.File("cache")) : null;
         (await CompletedAsync((second ?? first).FillAsync(0xbb))).ShouldBe(BlockStatus.IoError);
