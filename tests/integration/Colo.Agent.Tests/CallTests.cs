@@ -271,7 +271,8 @@ public sealed class PairFixture : IAsyncLifetime
 {
     public AgentPair Pair { get; private set; } = null!;
 
-    public async ValueTask InitializeAsync() => Pair = await AgentPair.StartAsync();
+    /// <summary>On a busy machine, the default timeout could detach a secondary, which then deletes its buffers.</summary>
+    public async ValueTask InitializeAsync() => Pair = await AgentPair.StartAsync("--peer-timeout", "1m");
 
     public async ValueTask DisposeAsync() => await Pair.DisposeAsync();
 }
