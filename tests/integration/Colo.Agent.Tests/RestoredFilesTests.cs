@@ -36,6 +36,21 @@ public sealed class RestoredFilesTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_replica_that_exists_in_two_pools_is_not_opened()
+    {
+        await using AgentGroup group = AgentGroup.CreateIn(Hosted.Agent, "--pool", $"other={directory.Path}");
+        AgentUnderTest twoPools = await group.StartAsync("b");
+        new VolumeRecordFile(group.ArbiterDirectory, "w").TryCreate(new("w", 1, "b", "", SecondaryState.None));
+        await twoPools.Client.PrepareAsync(AgentPair.Request("w", 1, Role.Primary));
+        await twoPools.TerminateAsync();
+        (await Tool.RunAsync("cp", "-a", Path.GetDirectoryName(twoPools.DiskPath("w"))!, directory.Path)).EnsureSuccess();
+        await twoPools.StartAsync();
+
+        (await Should.ThrowAsync<Grpc.Core.RpcException>(
+            async () => await twoPools.Client.PrepareAsync(AgentPair.Request("w", 1, Role.Primary)))).Message.ShouldContain("in the pools");
+    }
+
+    [Fact]
     public async Task A_restored_disk_is_refused_until_a_user_accepts_it()
     {
         string generation = (await agent.StatusAsync("v")).Generation;

@@ -90,6 +90,20 @@ public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : Sha
     }
 
     [Fact]
+    public async Task The_finalizers_of_a_protected_volume_return_if_they_are_removed()
+    {
+        await ProtectedVolumeAsync();
+
+        await Cluster.Admin.OutputAsync([
+            "patch", "replicatedvolume", "-n", Cluster.Namespace, VolumeName, "--type=json", "-p",
+            """[{"op":"remove","path":"/metadata/finalizers"}]"""]);
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.VolumeAsync(VolumeName))["metadata"]!["finalizers"]?.AsArray().Count == 3,
+            "the operator and both nodes have one");
+    }
+
+    [Fact]
     public async Task A_foreign_finalizer_holds_the_object_and_neither_is_touched_nor_hinders_ours()
     {
         await ProtectedVolumeAsync();

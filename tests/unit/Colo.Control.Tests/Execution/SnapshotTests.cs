@@ -90,6 +90,34 @@ public sealed class SnapshotTests
     }
 
     [Fact]
+    public async Task A_forced_failover_promotes_a_reverted_copy_if_the_newer_one_is_lost()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true);
+        await volume.UntilProtectedAsync();
+        (string reverted, string newer) = (volume.Record.Primary, volume.Record.Secondary);
+        await Guest.WriteAsync(volume.GuestUri(), 0x11);
+        await volume.PoolOf(reverted).TakeSnapshotAsync();
+        await volume[reverted].TerminateAsync();
+        await volume.PoolOf(reverted).RevertAsync();
+        Directory.Delete(volume[reverted].BufferDirectory, recursive: true);
+        await volume[reverted].StartAsync();
+        await Eventually.TrueAsync(
+            async () => (await volume[reverted].StatusAsync(VolumeFixture.Uid)).Fault.Contains("older copy", StringComparison.Ordinal),
+            "the secondary reveals the revert");
+        await volume.UntilAsync(_ => volume.Record.Primary == newer, "the newer copy takes over");
+        await volume[newer].KillAsync();
+        VolumeAction demote = new VolumeAction.PrepareSecondary(reverted, volume.Record.Term, newer);
+        (await volume.Executor().DoAsync(demote, (await volume.ReconcileAsync()).Seen, CancellationToken.None)).Done.ShouldBeTrue();
+
+        volume.Intent = VolumeIntent.None with { Failover = new(volume.Record.Term, null, VolumeFixture.Uid, AcceptDataLoss: true) };
+
+        await volume.UntilAsync(
+            r => r.Seen.Replicas.Any(c => c.Node == reverted && c.Serves) && r.Status.Endpoint?.Uri is not null, "the old copy serves");
+        await Guest.ExpectAsync(volume.GuestUri(), 0x11);
+    }
+
+    [Fact]
     public async Task A_copy_that_is_set_aside_during_a_resync_keeps_its_complete_content()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "mounting a pool needs root");
