@@ -15,6 +15,7 @@ internal sealed partial class VolumeFront
     /// <summary>The longest pause before a retry. A request that is pending for one to two of these intervals counts as stalled.</summary>
     internal static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
+    private readonly RestoreWatch restores;
     private Task watching = Task.CompletedTask;
     private volatile VolumeRecord? record;
 
@@ -59,11 +60,12 @@ internal sealed partial class VolumeFront
         return null;
     }
 
-    /// <summary>Reads the record while there is no link or a request is stalled. A front whose requests flow reads nothing.</summary>
+    /// <summary>Reads the record while there is no link or a request is stalled. Otherwise it reads it only rarely.</summary>
     private async Task WatchRecordAsync(CancellationToken token)
     {
         try
         {
+            Func<Task<VolumeRecord?>> readAsync = () => records.Store.ReadAsync(token);
             TimeSpan pause = TimeSpan.Zero;
             while (true)
             {
@@ -75,6 +77,7 @@ internal sealed partial class VolumeFront
                     isStalled = !current.HasEnded && ages.HasOldRequest();
                     if (!current.HasEnded && !isStalled)
                     {
+                        restores.RefreshIfDue(Interlocked.Read(ref changes), current, LastLink().Term, readAsync);
                         continue;
                     }
                 }
@@ -136,6 +139,7 @@ internal sealed partial class VolumeFront
     {
         await LoadFormerLinkAsync();
         (long lastTerm, string? lastNode) = LastLink();
+        bool isOutdated = restores.NamesOutdatedCopy(read);
         if (read.Term < lastTerm)
         {
             recordObstacle = "An old copy of the volume's record was restored. The operator repairs it.";
@@ -148,7 +152,7 @@ internal sealed partial class VolumeFront
         }
 
         // A rebuilt record may keep this consumer, although its primary lacks the writes of the last link.
-        if (lastTerm > 0 && (read.RollbackTerm > lastTerm || (read.Term == lastTerm && read.Primary != lastNode)))
+        if (lastTerm > 0 && (isOutdated || read.RollbackTerm > lastTerm || (read.Term == lastTerm && read.Primary != lastNode)))
         {
             Fail("A failover may have discarded acknowledged writes. Recreate the pod.");
             return;

@@ -40,6 +40,7 @@ internal sealed partial class VolumeFront : IVolumeFront
     {
         (this.spec, this.records, this.node, lengthBytes) = (spec, records, node, spec.LengthBytes);
         errors = new(MayFailOverAsync, node.Time);
+        restores = new(node.Time);
     }
 
     /// <summary>The front fails every request with this status.</summary>

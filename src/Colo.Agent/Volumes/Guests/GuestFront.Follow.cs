@@ -9,6 +9,7 @@ internal sealed partial class GuestFront
 {
     private readonly long id;
     private readonly GuestTicket ticket;
+    private readonly RestoreWatch restores;
     private readonly TaskCompletionSource ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource ending = new(); // never disposed: it holds no timer
 
@@ -23,6 +24,7 @@ internal sealed partial class GuestFront
         (this.endpoint, this.client, this.id, ticket) = (endpoint, client, id, first.Link.Cache.Ticket.GetValueOrDefault());
         (current, wanted, hadRemoteLink) = (first, first.Primary, IsRemote(first));
         errors = new(MayFailOverAsync, Node.Time);
+        restores = new(Node.Time);
     }
 
     private GuestNode Node => endpoint.Node;
@@ -204,6 +206,10 @@ internal sealed partial class GuestFront
             {
                 await ReadRecordAsync(token);
             }
+            else if (current is { Link.HasEnded: false } use)
+            {
+                restores.RefreshIfDue(unflushed.Total, use.Link, use.Primary.Term, async () => (await endpoint.ReadRecordAsync()).Record);
+            }
         }
     }
 
@@ -223,6 +229,7 @@ internal sealed partial class GuestFront
     {
         RecordAnswer answer = await endpoint.ReadRecordAsync().WaitAsync(token);
         LinkUse last = current;
+        bool isOutdated = answer.Record is { } read && restores.NamesOutdatedCopy(read);
         if (answer.IsDeleted)
         {
             Disconnect("the volume was deleted");
@@ -231,7 +238,8 @@ internal sealed partial class GuestFront
         {
             return;
         }
-        else if (record.RollbackTerm > last.Primary.Term || (record.Term == last.Primary.Term && record.Primary != last.Primary.Node))
+        else if (isOutdated || record.RollbackTerm > last.Primary.Term
+            || (record.Term == last.Primary.Term && record.Primary != last.Primary.Node))
         {
             Fail("a failover may have discarded acknowledged writes");
         }

@@ -64,6 +64,30 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
         (await CompletedAsync((second ?? first).FillAsync(0xbb))).ShouldBe(BlockStatus.IoError);
     }
 
+    [Theory]
+    [InlineData(SecondaryState.Stale, BlockStatus.IoError)]
+    [InlineData(SecondaryState.InSync, BlockStatus.Ok)]
+    public async Task After_a_restore_a_front_continues_only_on_a_copy_that_it_knew_to_be_in_sync(SecondaryState state, BlockStatus status)
+    {
+        await using VolumeFront front = await ConnectedAsync();
+
+        await RestoreAndFailOverAsync(state, () => front.FillAsync(0xaa));
+
+        (await CompletedAsync(front.FillAsync(0xbb))).ShouldBe(status);
+    }
+
+    [Theory]
+    [InlineData(SecondaryState.Stale, BlockStatus.IoError)]
+    [InlineData(SecondaryState.InSync, BlockStatus.Ok)]
+    public async Task After_a_restore_a_guest_continues_only_on_a_copy_that_it_knew_to_be_in_sync(SecondaryState state, BlockStatus status)
+    {
+        using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint());
+
+        await RestoreAndFailOverAsync(state, () => guest.Disk.FillAsync(0xaa));
+
+        (await CompletedAsync(guest.Disk.FillAsync(0xbb))).ShouldBe(status);
+    }
+
     [Fact]
     public async Task A_resumed_front_does_not_return_to_the_primary_of_a_restored_record()
     {
@@ -422,6 +446,28 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
     private PrimaryCache CacheOf(string node) =>
         PrimaryCache.Parse(node, PrimaryCache.Parse(node, $"{life}//complete/{losses}").Description);
+
+    /// <summary>The record changes within its term, and is restored before the link ends. Then the secondary takes over.</summary>
+    private async Task RestoreAndFailOverAsync(SecondaryState state, Func<Task<BlockStatus>> writeAsync)
+    {
+        VolumeRecord backup = record!;
+        record = backup with { SecondaryState = state, Revision = backup.Revision + 1 };
+
+        // The second read begins after the first one was noted.
+        int wanted = Volatile.Read(ref reads) + 2;
+        await UntilAsync(() =>
+        {
+            _ = writeAsync();
+            time.Advance(RestoreWatch.RefreshInterval);
+            return Volatile.Read(ref reads) >= wanted;
+        });
+        (record, servedTerm) = (backup, 2);
+        frontLink?.End("the primary is gone");
+        CutGuestLinks();
+        int before = Volatile.Read(ref reads);
+        await UntilAsync(() => Volatile.Read(ref reads) > before + 2);
+        FailOver();
+    }
 
     private void CutGuestLinks() => Array.ForEach(guestLinks.ToArray(), link => link.End("cut"));
 

@@ -1,0 +1,79 @@
+using Colo.Contracts;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>
+/// Remembers the newest record that a front has read. A restored record may call an outdated copy InSync, and the failover to that copy
+/// looks like any other. Only the newer record shows that it lacks the front's writes. Thread-safe.
+/// </summary>
+internal sealed class RestoreWatch(TimeProvider time)
+{
+    /// <summary>1,000 volumes that are all being written read 33 records a second.</summary>
+    internal static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(30);
+
+    private readonly Lock guard = new();
+    private VolumeRecord? newest;
+    private bool isRestored;
+    private (long At, long Changes)? refreshed;
+
+    /// <summary>Notes a record that the front is about to follow. True if its primary may lack writes that the front has made.</summary>
+    public bool NamesOutdatedCopy(VolumeRecord read)
+    {
+        lock (guard)
+        {
+            isRestored |= read.Revision < newest?.Revision;
+            if (!isRestored)
+            {
+                newest = read;
+                return false;
+            }
+
+            return read.Term >= newest!.Term && read.Primary != newest.Primary
+                && !(read.Primary == newest.Secondary && newest.SecondaryState == SecondaryState.InSync);
+        }
+    }
+
+    /// <summary>
+    /// Reads the record now and then while the front writes, because the API server may be down when the link ends. Does not wait.
+    /// </summary>
+    /// <param name="changes">The number of the front's changes so far.</param>
+    public void RefreshIfDue(long changes, PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
+    {
+        lock (guard)
+        {
+            if ((!isRestored && changes == (refreshed?.Changes ?? 0))
+                || (refreshed is { At: var at } && time.GetElapsedTime(at) < RefreshInterval))
+            {
+                return;
+            }
+
+            refreshed = (time.GetTimestamp(), changes);
+        }
+
+        _ = RefreshAsync(link, term, readAsync);
+    }
+
+    private async Task RefreshAsync(PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
+    {
+        VolumeRecord? read;
+        try
+        {
+            read = await readAsync();
+        }
+        catch (Exception)
+        {
+            // The known record stays. The next refresh follows the next write.
+            return;
+        }
+
+        lock (guard)
+        {
+            // The primary of a live link has every write, so its record is valid again.
+            if (read is not null && !link.HasEnded && (read.Term, read.Primary) == (term, link.Cache.Node)
+                && read.Revision >= (newest?.Revision ?? 0))
+            {
+                (newest, isRestored) = (read, false);
+            }
+        }
+    }
+}
