@@ -46,6 +46,10 @@ public sealed class NodeLease(
     private (string ResourceVersion, string First, long Since) otherHolder = ("", "", 0);
     private NodeLeaseState state;
 
+    /// <summary>How often the Lease had changed its holder when this agent last wrote it.</summary>
+    private int? ownTransitions;
+    private volatile bool isReplaced;
+
     public NodeLeaseState State => state;
 
     /// <summary>Waits briefly for the first acquisition, or throws. A later outage of the API server does not release the name.</summary>
@@ -53,7 +57,7 @@ public sealed class NodeLease(
     {
         await acquired.Task.WaitAsync(cluster.RequestTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         token.ThrowIfCancellationRequested();
-        if (!acquired.Task.IsCompleted || state == NodeLeaseState.HeldByAnother)
+        if (!acquired.Task.IsCompleted || isReplaced || state == NodeLeaseState.HeldByAnother)
         {
             throw new IOException($"this agent does not hold the Lease {cluster.Namespace}/{Name}");
         }
@@ -113,6 +117,7 @@ public sealed class NodeLease(
             held = await RenewAsync(limit.Token);
             if (held is not null)
             {
+                ownTransitions = held.Spec?.LeaseTransitions ?? 0;
                 SetState(NodeLeaseState.Held, "");
                 acquired.TrySetResult();
             }
@@ -163,6 +168,16 @@ public sealed class NodeLease(
     private bool MayWrite(V1Lease found)
     {
         string? instance = found.GetAnnotation(InstanceAnnotation);
+
+        // The other agent may have served this node's volumes since. A Lease that was restored from a backup has a lower count.
+        isReplaced |= instance != identity.Instance && found.Spec?.LeaseTransitions > ownTransitions;
+        if (isReplaced)
+        {
+            SetState(NodeLeaseState.HeldByAnother, found.GetAnnotation(GrpcAnnotation) ?? "");
+            ExitIfReplacedOrNewer();
+            return false;
+        }
+
         if (instance == identity.Instance
             || string.IsNullOrEmpty(found.Spec?.HolderIdentity)
             || (!acquired.Task.IsCompleted && found.GetAnnotation(StorageAnnotation) == identity.Storage
@@ -187,16 +202,16 @@ public sealed class NodeLease(
         if (otherHolder.First != version)
         {
             SetState(NodeLeaseState.HeldByAnother, found.GetAnnotation(GrpcAnnotation) ?? "");
-            ExitIfNewer();
+            ExitIfReplacedOrNewer();
         }
 
         return false;
     }
 
-    /// <summary>Two agents with one node name could both act as the primary. The newer one exits before it gets a call.</summary>
-    private void ExitIfNewer()
+    /// <summary>Two agents with one node name could both act as the primary. The one without the Lease exits.</summary>
+    private void ExitIfReplacedOrNewer()
     {
-        if (!acquired.Task.IsCompleted)
+        if (isReplaced || !acquired.Task.IsCompleted)
         {
             Environment.ExitCode = 1;
             lifetime.StopApplication();

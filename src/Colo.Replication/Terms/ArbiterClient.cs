@@ -28,6 +28,7 @@ internal sealed class ArbiterClient(
     private VolumeRecord? current;
     private bool uncertain;
     private bool isAccepted;
+    private bool hasClone;
     private volatile bool holdsOlderCopy;
 
     /// <summary>
@@ -38,7 +39,8 @@ internal sealed class ArbiterClient(
 
     public VolumeRecord? Current => Volatile.Read(ref current);
 
-    public string Primary => Current is { } record ? $"{record.Primary} as primary of term {record.Term}" : "no primary";
+    public string Primary => Current is not { } record ? "no primary"
+        : $"{(hasClone ? "a newer copy on " : "")}{record.Primary} as primary of term {record.Term}";
 
     /// <summary>
     /// Checks that this node is the primary, and retries until the arbiter answers. The first primary of a volume also sets
@@ -271,12 +273,23 @@ internal sealed class ArbiterClient(
         }
     }
 
-    private bool IsOurs(VolumeRecord record) => record.Term == options.Term.Value && record.Primary == options.Node;
+    private bool IsOurs(VolumeRecord record) =>
+        record.Term == options.Term.Value && record.Primary == options.Node && !IsOfClone(record);
+
+    /// <summary>The record names a generation that only a clone of this node can have begun. An edit keeps the revision.</summary>
+    private bool IsOfClone(VolumeRecord record) =>
+        hasClone || (current is { } known && record.Revision > known.Revision && record.Content != known.Content
+            && record.Term == options.Term.Value && lineage is { Record: { IsRolledBack: false } own } && !own.Knows(record.Content));
 
     private void Remember(VolumeRecord record)
     {
+        hasClone = IsOfClone(record);
         Volatile.Write(ref current, record);
-        lineage?.NoteRecorded(record.Content);
+        if (!hasClone)
+        {
+            lineage?.NoteRecorded(record.Content);
+        }
+
         observer.RecordChanged(record);
     }
 

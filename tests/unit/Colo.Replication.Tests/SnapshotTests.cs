@@ -352,6 +352,19 @@ public sealed class SnapshotTests
         old.Knows(pair.Arbiter.Record.Content).ShouldBeFalse();
     }
 
+    [Fact]
+    public async Task A_running_primary_does_not_give_up_the_secondary_that_its_clone_has_attached()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        VolumeRecord ofClone = pair.Arbiter.Record with { Content = GenerationId.New().ToString() };
+        await pair.Arbiter.TryUpdateAsync(pair.Arbiter.Record, ofClone, CancellationToken.None);
+
+        pair.LoseLink();
+
+        await Eventually.TrueAsync(() => pair.A.Primary.ServeState is ServeState.Fenced or ServeState.Degraded, "it has read the record");
+        (pair.A.Primary.ServeState, pair.Arbiter.Record.SecondaryState).ShouldBe((ServeState.Fenced, SecondaryState.InSync));
+    }
+
     [Theory]
     [InlineData(FillState.Pending, true, 0)]
     [InlineData(FillState.Copied, true, 0)]

@@ -85,6 +85,27 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         Annotation(await LeaseAsync(pair, "a"), "grpc-address").ShouldBe("unix:" + replaced.GrpcSocket);
     }
 
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(0, false)]
+    public async Task An_agent_exits_if_another_one_has_taken_its_lease_but_not_if_an_old_lease_is_restored(int transitions, bool exits)
+    {
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
+        string own = Annotation(await LeaseAsync(pair, "a"), "agent-instance");
+
+        await pair.Server.Admin.OutputAsync(
+            "patch", "lease", "-n", pair.Namespace, "colo-agent-a", "--type=merge", "-p",
+            $$"""{"metadata": {"annotations": {"colo.dev/agent-instance": "other"} }, "spec": {"leaseTransitions": {{transitions}} } }""");
+
+        if (exits)
+        {
+            (await pair.A.WaitForExitAsync()).ShouldBe(1);
+            return;
+        }
+
+        await Eventually.TrueAsync(async () => Annotation(await LeaseAsync(pair, "a"), "agent-instance") == own, "it has the lease again");
+    }
+
     [Fact]
     public async Task An_invalid_kubeconfig_stops_the_agent_with_a_message()
     {
