@@ -96,6 +96,12 @@ public static class Replacement
     public static bool IsMisattached(VolumeRecord record, ObservedReplica primary) =>
         IsAttached(primary) && primary.PeerNode is { } peer && peer != record.Secondary;
 
+    /// <summary>The primary replicates to another agent than the one that has the secondary's name now, such as its clone.</summary>
+    public static bool IsAttachedToFormerAgent(ObservedReplica primary, ObservedReplica? secondary) =>
+        IsAttached(primary) && primary is { Connected: true, ReplicationAddress.Length: > 0 }
+        && secondary is { Role: Role.Secondary, Connected: false, ReplicationAddress.Length: > 0 }
+        && secondary.ReplicationAddress != primary.ReplicationAddress;
+
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
     public static IEnumerable<VolumeAction.DeleteReplica> Leftovers(VolumeInput input, VolumeRecord record) =>

@@ -153,12 +153,12 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
     /// <summary>Checks whether the secondary must move or be rebuilt. The primary is serving.</summary>
     private VolumeDiagnosis WithReplacementOrRebuild(VolumeInput input, VolumeRecord record)
     {
-        if (Replacement.IsMisattached(record, Primary))
+        if (Replacement.IsMisattached(record, Primary) || Replacement.IsAttachedToFormerAgent(Primary, Secondary))
         {
             return this with
             {
                 State = VolumeState.Replacing,
-                ReplacementReason = $"{Primary.Node} still replicates to {Primary.PeerNode}",
+                ReplacementReason = $"{Primary.Node} still replicates to {Primary.PeerNode} at {Primary.ReplicationAddress}",
                 ReplacementNode = record.Secondary,
             };
         }

@@ -89,6 +89,17 @@ public sealed class OtherBranchTests
     }
 
     [Fact]
+    public void A_primary_is_detached_if_a_clone_has_taken_the_name_of_its_secondary()
+    {
+        VolumePlan plan = Given.Plan(
+            Given.Record(),
+            ServingPrimary with { ReplicationAddress = "10.0.0.2:9541" },
+            Given.Secondary() with { Connected = false, ReplicationAddress = "10.0.0.3:9541" });
+
+        plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.DetachSecondary>();
+    }
+
+    [Fact]
     public void A_forced_failover_waits_while_the_primary_is_back_and_resyncs_that_copy()
     {
         ObservedReplica resyncing = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true, Content = "old" };
