@@ -162,6 +162,12 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private void Apply(
         NodeStatus? now, IReadOnlyCollection<VolumeStatus> present, IReadOnlyCollection<string> gone, bool isInOrder = false)
     {
+        if (now is { Node.Length: > 0 } && !now.Node.Equals(node, StringComparison.OrdinalIgnoreCase))
+        {
+            // Without a certificate for each node, only this shows that another node has got the address.
+            throw new InvalidDataException($"the agent of {ReportCheck.Cut(now.Node)} answers at its address");
+        }
+
         present = [.. present.Select(ReportCheck.OrFaulted)];
         if (now is not null)
         {

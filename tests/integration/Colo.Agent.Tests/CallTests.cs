@@ -24,6 +24,15 @@ public class CallTests(PairFixture fixture) : IClassFixture<PairFixture>
         new FileInfo(A.DiskPath("create")).Length.ShouldBe(SizeBytes);
     }
 
+    [Fact]
+    public async Task A_node_refuses_a_secondary_that_the_record_assigns_to_another_node()
+    {
+        new VolumeRecordFile(fixture.Pair.ArbiterDirectory, "misdirected").TryCreate(new("misdirected", 1, "b", "c", SecondaryState.Stale));
+
+        (await Should.ThrowAsync<RpcException>(async () => await A.Client.PrepareAsync(Request("misdirected", 1, Role.Secondary)))).Message
+            .ShouldContain("the record names c");
+    }
+
     [Theory]
     [InlineData("volume.uid")]
     [InlineData("volume.term")]

@@ -40,6 +40,13 @@ public static class RecordCheck
                 $"node {node} cannot be {spec.Role}: the record names {record.Primary} primary of term {record.Term}");
         }
 
+        // The call may be meant for a node that had this address before.
+        if (!isPrimary && record.Secondary.Length > 0 && record.Secondary != node)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, $"node {node} cannot be Secondary: the record names {record.Secondary}");
+        }
+
         return record;
     }
 

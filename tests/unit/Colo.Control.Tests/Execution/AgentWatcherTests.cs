@@ -13,6 +13,19 @@ public sealed class AgentWatcherTests
     private const string Uid = "0f6ee35e-2bd6-4cb6-a9e5-0000000feed0";
 
     [Fact]
+    public async Task A_node_does_not_answer_if_another_agent_has_its_address()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        await using AgentUnderTest agent = await AgentUnderTest.StartAsync("node-c", directory.Path, directory.File("records"));
+        await using AgentWatcher watcher = NewWatcher();
+
+        watcher.Set("node-b", agent.GrpcAddress);
+
+        await FaultAsync(watcher, "node-b", "the agent of node-c answers");
+        (await watcher.PollAsync("v", ["node-b"], CancellationToken.None)).ShouldHaveSingleItem().Answers.ShouldBeFalse();
+    }
+
+    [Fact]
     public async Task An_agent_that_is_killed_falls_silent_and_is_heard_again_when_it_returns()
     {
         using TempDirectory directory = new(onTmpfs: true);

@@ -122,5 +122,5 @@ internal sealed class FakeService(int apiLevel) : Contracts.Agent.AgentBase
         }
     }
 
-    private NodeStatus Node() => new() { Node = "fake", ApiLevel = apiLevel, ReplicationAddress = "127.0.0.1:1" };
+    private NodeStatus Node() => new() { ApiLevel = apiLevel, ReplicationAddress = "127.0.0.1:1" };
 }
