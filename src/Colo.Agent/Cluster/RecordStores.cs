@@ -54,6 +54,8 @@ public sealed class RecordStores(ClusterAccess cluster, NodeLease lease)
         public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token) => store.TryCreateAsync(first, token);
 
         public Task DeleteAsync(CancellationToken token) => store.DeleteAsync(token);
+
+        public Task<bool> IsVolumeWantedAsync(CancellationToken token) => store.IsVolumeWantedAsync(token);
     }
 
     private sealed class UnavailableStore(ReplicaSpec spec) : IVolumeRecordStore

@@ -32,4 +32,7 @@ public interface IVolumeRecordStore
     Task<RecordChange> TryReplaceAsync(VolumeRecord expected, VolumeRecord next, CancellationToken token);
 
     Task DeleteAsync(CancellationToken token);
+
+    /// <summary>True if the store knows that the volume exists and is not being deleted. A file does not know that.</summary>
+    Task<bool> IsVolumeWantedAsync(CancellationToken token) => Task.FromResult(false);
 }

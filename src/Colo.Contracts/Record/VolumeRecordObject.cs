@@ -53,6 +53,10 @@ public sealed partial class VolumeRecordObject : IVolumeRecordStore
         await GetAsync(token) is not { } volume
         || (Member(volume, "metadata") is { } metadata && Member(metadata, "uid")?.GetString() is { } found && found != uid);
 
+    public async Task<bool> IsVolumeWantedAsync(CancellationToken token) =>
+        await GetAsync(token) is { } volume && Member(volume, "metadata") is { } metadata
+        && Member(metadata, "uid")?.GetString() == uid && Member(metadata, "deletionTimestamp") is null;
+
     public Task<RecordChange> TryCreateAsync(VolumeRecord first, CancellationToken token)
     {
         ArgumentNullException.ThrowIfNull(first);

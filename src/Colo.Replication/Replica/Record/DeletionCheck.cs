@@ -15,12 +15,19 @@ internal static class DeletionCheck
         string node,
         CancellationToken token)
     {
-        if (request.VolumeDeleted || metadata.Known is null)
+        if (metadata.Known is null)
         {
             return null;
         }
 
         string uid = request.Volume.Uid;
+        if (request.VolumeDeleted)
+        {
+            // The caller may be a second control plane, which was restored from a backup of this one.
+            Require(!await OrKeepAsync(records.IsVolumeWantedAsync(token)), $"{records.Location} is not being deleted");
+            return null;
+        }
+
         if (request.RecordRevision == 0)
         {
             // An older control plane does not say why it deletes. The volume itself may be deleted, so only a connected guest is protected.
@@ -29,7 +36,9 @@ internal static class DeletionCheck
         }
 
         Require(primary is not { IsFenced: false }, $"node {node} serves volume {uid}. A primary is only deleted with its volume");
-        VolumeRecord record = await ReadAsync(records, uid, token);
+        VolumeRecord record = await OrKeepAsync(records.ReadAsync(token))
+            ?? throw new VolumeFaultException(
+                VolumeFaultKind.Unavailable, $"there is no record of volume {uid} at {records.Location}: its replica stays");
         StoredReplica known = metadata.Current;
         Require(
             request.RecordId.Length == 0 || known.RecordId.Length == 0 || request.RecordId == known.RecordId,
@@ -44,13 +53,11 @@ internal static class DeletionCheck
         return record;
     }
 
-    private static async Task<VolumeRecord> ReadAsync(GuardedRecordStore records, string uid, CancellationToken token)
+    private static async Task<T> OrKeepAsync<T>(Task<T> read)
     {
         try
         {
-            return await records.ReadAsync(token)
-                ?? throw new VolumeFaultException(
-                    VolumeFaultKind.Unavailable, $"there is no record of volume {uid} at {records.Location}: its replica stays");
+            return await read;
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {

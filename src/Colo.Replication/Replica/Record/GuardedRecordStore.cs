@@ -47,6 +47,8 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
 
     public Task DeleteAsync(CancellationToken token) => records.DeleteAsync(token);
 
+    public Task<bool> IsVolumeWantedAsync(CancellationToken token) => records.IsVolumeWantedAsync(token);
+
     public async Task StoreRevisionAsync(VolumeRecord? record)
     {
         if (record is null || metadata.Known is not { } known || AfterReading(known, record) == known)

@@ -85,6 +85,19 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
         Annotation(await LeaseAsync(pair, "a"), "grpc-address").ShouldBe("unix:" + replaced.GrpcSocket);
     }
 
+    [Fact]
+    public async Task An_agent_keeps_the_replica_of_a_volume_that_its_own_api_server_does_not_delete()
+    {
+        await using ClusterPair pair = await ClusterPair.StartAsync(kube.Server, await kube.NewNamespaceAsync(), hosted: ["a", "b"]);
+        string uid = await pair.CreateAsync("wanted");
+        Contracts.DeleteRequest request = new() { Volume = AgentPair.Ref(uid, 1), VolumeDeleted = true };
+
+        (await Should.ThrowAsync<Grpc.Core.RpcException>(async () => await pair.A.Client.DeleteAsync(request))).Message
+            .ShouldContain("is not being deleted");
+
+        File.Exists(pair.A.DiskPath(uid)).ShouldBeTrue();
+    }
+
     [Theory]
     [InlineData(1, true)]
     [InlineData(0, false)]
