@@ -229,7 +229,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
         if (isAlone)
         {
             PauseGuests(false);
-            await DelayAsync(10, 30);
+            await DelayAsync(20, 60);
             power.On(other);
             power.StartAgent(other);
         }
