@@ -34,7 +34,7 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     string IVolumeRecordStore.Location => "memory";
 
     [Fact]
-    public async Task The_record_is_not_read_while_requests_flow()
+    public async Task The_record_is_not_polled_while_requests_flow()
     {
         await using VolumeFront front = await ConnectedAsync();
         int before = Volatile.Read(ref reads);
@@ -42,7 +42,8 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
 
         await UntilAsync(() => front.WriteAsync(0, new byte[512]).IsCompletedSuccessfully && time.GetUtcNow() > end);
 
-        Volatile.Read(ref reads).ShouldBeLessThanOrEqualTo(before + 1);
+        // One read may have been due when the link opened. The first write causes another one.
+        Volatile.Read(ref reads).ShouldBeLessThanOrEqualTo(before + 2);
     }
 
     [Theory]
