@@ -117,7 +117,7 @@ public sealed class NodeLease(
             held = await RenewAsync(limit.Token);
             if (held is not null)
             {
-                ownTransitions = held.Spec?.LeaseTransitions ?? 0;
+                (ownTransitions, otherHolder) = (held.Spec?.LeaseTransitions ?? 0, ("", "", 0));
                 SetState(NodeLeaseState.Held, "");
                 acquired.TrySetResult();
             }
@@ -201,6 +201,8 @@ public sealed class NodeLease(
 
         if (otherHolder.First != version)
         {
+            // The other agent renews it. A Lease that was deleted and created again has no higher count.
+            isReplaced = acquired.Task.IsCompleted;
             SetState(NodeLeaseState.HeldByAnother, found.GetAnnotation(GrpcAnnotation) ?? "");
             ExitIfReplacedOrNewer();
         }

@@ -120,6 +120,27 @@ public sealed class NodeLeaseTests(KubeApiServerFixture kube)
     }
 
     [Fact]
+    public async Task An_agent_exits_if_another_one_renews_its_lease_whatever_its_count_is()
+    {
+        await using ClusterPair pair = await ClusterPair.StartOnlyAAsync(kube.Server, await kube.NewNamespaceAsync());
+        await LeaseAsync(pair, "a");
+        int renewals = 0;
+
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await pair.Server.Admin.OutputAsync(
+                    "patch", "lease", "-n", pair.Namespace, "colo-agent-a", "--type=merge", "-p",
+                    $$"""
+                    {"metadata": {"annotations": {"colo.dev/agent-instance": "other", "renewal": "{{++renewals}}"} },
+                      "spec": {"leaseTransitions": 0} }
+                    """);
+                return pair.A.HasExited;
+            },
+            "the former holder exits");
+    }
+
+    [Fact]
     public async Task An_invalid_kubeconfig_stops_the_agent_with_a_message()
     {
         using TempDirectory directory = new(onTmpfs: true);
