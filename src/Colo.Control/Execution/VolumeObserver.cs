@@ -84,7 +84,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             // The record may be from before a move. Only cached reports are used, so that a stranger cannot delay the reconcile.
             ObservedAgent? primary = observed.Find(s => s.Node == current.Primary);
             observed.AddRange(
-                (await LookAsync(unheard, poll: false, token)).Select(RejectImplausible).Where(s => IsAhead(s, current, primary)));
+                (await LookAsync(unheard, poll: false, token)).Select(RejectImplausible)
+                .Where(s => IsAhead(s, current, primary) || IsOfOtherRecord(s, current)));
             RememberRevisions(observed);
         }
 
@@ -130,6 +131,11 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             || primary is not { Answers: true, Volume: { Content.Length: > 0 } served }
             || !Rebuild.Descends(
                 ObservedReplica.Reported(primary.Node, served, default), ObservedReplica.Reported(agent.Node, volume, default)));
+
+    /// <summary>The volume was placed again after a restore from before its first record.</summary>
+    private bool IsOfOtherRecord(ObservedAgent agent, VolumeRecord record) =>
+        IsRecordConfirmed && record.RecordId.Length > 0 && agent.Volume is { RecordId.Length: > 0 } volume
+        && volume.RecordId != record.RecordId;
 
     /// <summary>An agent that reports an impossible term or revision counts as unreachable.</summary>
     private ObservedAgent RejectImplausible(ObservedAgent agent)

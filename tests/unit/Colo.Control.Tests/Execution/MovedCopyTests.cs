@@ -186,6 +186,25 @@ public sealed class MovedCopyTests
             "the status names the copy");
     }
 
+    [Fact]
+    public async Task The_status_names_the_former_copies_of_a_volume_that_a_restore_has_placed_again()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(nodes: 4);
+        await volume.UntilProtectedAsync();
+        string former = volume.Record.Primary;
+        await Task.WhenAll(volume[former].KillAsync(), volume[volume.Record.Secondary].KillAsync());
+        File.Delete(volume.Records.Path);
+        volume.Volume = volume.Volume with { Status = null };
+        volume.Holders.Clear();
+        await volume.RestartControlPlaneAsync();
+        await volume.UntilProtectedAsync();
+
+        await volume[former].StartAsync();
+
+        await volume.UntilAsync(
+            r => r.Status.Message.Contains($"{former} is not in the record", StringComparison.Ordinal), "the status names the copy");
+    }
+
     /// <param name="unknown">The node that got its copy after the backup.</param>
     private static Task RestoreAsync(VolumeFixture volume, byte[] backup, string unknown)
     {
