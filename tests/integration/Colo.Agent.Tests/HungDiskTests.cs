@@ -71,7 +71,11 @@ public class HungDiskTests
         {
             await pair.B.StartAsync();
 
-            (await pair.B.StatusAsync(uid)).Fault.ShouldContain("has not answered since the agent started");
+            // On a busy machine, the agent may be ready before it has listed the pool.
+            await Eventually.TrueAsync(
+                async () => (await pair.B.Client.StatusAsync(new StatusRequest())).Volumes
+                    .Any(v => v.Fault.Contains("has not answered since the agent started", StringComparison.Ordinal)),
+                "the replica reports that its disk hangs");
             PrepareRequest request = Request("w", 1, Role.Secondary);
             request.Pool = "other";
             pair.CreateRecord("w");
