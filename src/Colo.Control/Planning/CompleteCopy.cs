@@ -54,7 +54,7 @@ internal static class CompleteCopy
                 : "run ")
             + $"{ReportTrust.Command(input, ReportTrust.ConsentFor(input, nodes))}"
             + (complete is null ? "" : $". Otherwise run it with {complete.Node} as the node")
-            + $". Then run `{input.FailoverCommand} --force --accept-data-loss {input.Uid}`";
+            + $". Then run `{input.ForcedFailoverCommand}`";
 
         bool IsUnlisted(string node) =>
             ReportTrust.IsStranger(input, node) || (input.TrustedNodes.Contains(node) && !input.Record!.Names(node));

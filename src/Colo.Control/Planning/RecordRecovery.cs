@@ -105,7 +105,7 @@ internal static class RecordRecovery
             && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
             string advice = replicas.Length == 0 ? ""
-                : $". `{input.FailoverCommand} --force --accept-data-loss {input.Uid}` continues with the newest reachable copy";
+                : $". `{input.ForcedFailoverCommand}` continues with the newest reachable copy";
             return Search(input, $"{reason}. Waiting for {string.Join(", ", silent)}, which may hold the newest copy{advice}");
         }
 

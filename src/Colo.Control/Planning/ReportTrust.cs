@@ -20,7 +20,7 @@ public static class ReportTrust
     /// <summary>`coloctl local` has no annotations. There, the other node is always the recorded secondary.</summary>
     internal static string Advice(VolumeInput input, string consent) =>
         "If the record was restored from a backup and you trust this report, run " + (input.Candidates is null
-            ? $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}`"
+            ? $"`{input.ForcedFailoverCommand}`"
             : Command(input, consent));
 
     internal static string Command(VolumeInput input, string consent) =>

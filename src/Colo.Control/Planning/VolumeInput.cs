@@ -74,6 +74,8 @@ public sealed record VolumeInput(
     internal string FailoverCommand =>
         Candidates is null ? $"coloctl local failover {Metadata.Name}" : $"kubectl colo failover -n {Metadata.Namespace} {Metadata.Name}";
 
+    internal string ForcedFailoverCommand => $"{FailoverCommand} --force --accept-data-loss {Uid}";
+
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
 
     public NodeFacts? Facts(string node) => Candidates?.FirstOrDefault(n => n.Name == node);

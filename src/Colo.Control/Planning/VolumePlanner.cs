@@ -282,7 +282,7 @@ public static class VolumePlanner
         RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
         string reason = byRequest ? $"failover requested: {manual!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
         string advice = !byRequest && successor is { State: ReplicaState.Syncing, HoldsOlder: true }
-            ? $". If it refuses because a resync has begun, `{input.FailoverCommand} --force --accept-data-loss {input.Uid}` promotes its "
+            ? $". If it refuses because a resync has begun, `{input.ForcedFailoverCommand}` promotes its "
                 + "content from before that"
             : "";
         bool isForced = byRequest && manual!.IsForced;
@@ -319,7 +319,7 @@ public static class VolumePlanner
             && diagnosis.Primary is { State: ReplicaState.Faulted, Suspended: true }
             && !Rebuild.Descends(diagnosis.Primary, copy) && Rebuild.Descends(copy, diagnosis.Primary)
             ? $"the record does not name a copy in sync, but {copy.Node} has writes that {diagnosis.Primary.Node} lacks. "
-                + $"`{input.FailoverCommand} --force --accept-data-loss {input.Uid}` promotes it, and discards the copy on "
+                + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on "
                 + diagnosis.Primary.Node
             : FailoverPolicy.Automatic(input.Spec, input.Record, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand).Reason;
 
