@@ -124,7 +124,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
                 .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
 
-    /// <summary>True if the copy may have writes that the recorded primary lacks, or cannot provide now.</summary>
+    /// <summary>True if the copy may be newer than the recorded primary, or if that primary reports no content.</summary>
     private static bool IsAhead(ObservedAgent agent, VolumeRecord record, ObservedAgent? primary) =>
         agent.Volume is { } volume && volume.RecordId == record.RecordId
         && (volume.RecordRevision > record.Revision || volume.Term > record.Term

@@ -35,7 +35,7 @@ internal static class Takeover
         }
 
         // The record says InSync, so the latest data is complete. If a resync is running anyway, the candidate rejects the check.
-        // The record was restored then, and a forced failover gets the content from before that resync.
+        // That happens after a restore of the record. A forced failover then serves the content from before the resync.
         RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary && !isForced
             ? requested
             : PointFor(candidate, requested);

@@ -313,15 +313,24 @@ public static class VolumePlanner
             : Wait(VolumeState.PrimaryLost, reason, IdleRecheck);
     }
 
-    private static string NoFailoverReason(VolumeInput input, VolumeDiagnosis diagnosis) =>
-        CompleteCopy.AdviceOnStrangers(input, diagnosis.CompleteCopy) is { } advice ? advice
-        : input.Record!.SecondaryState != SecondaryState.InSync && diagnosis.CompleteCopy is { } copy
-            && diagnosis.Primary is { State: ReplicaState.Faulted, Suspended: true }
-            && !Rebuild.Descends(diagnosis.Primary, copy) && Rebuild.Descends(copy, diagnosis.Primary)
-            ? $"the record does not name a copy in sync, but {copy.Node} has writes that {diagnosis.Primary.Node} lacks. "
-                + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on "
-                + diagnosis.Primary.Node
-            : FailoverPolicy.Automatic(input.Spec, input.Record, diagnosis.Secondary, diagnosis.CompleteCopy, input.FailoverCommand).Reason;
+    private static string NoFailoverReason(VolumeInput input, VolumeDiagnosis diagnosis)
+    {
+        (VolumeRecord record, ObservedReplica primary, ObservedReplica? copy) = (input.Record!, diagnosis.Primary, diagnosis.CompleteCopy);
+        if (CompleteCopy.AdviceOnStrangers(input, copy) is { } advice)
+        {
+            return advice;
+        }
+
+        // The primary has not served since its start, and the other copy is a later state of it.
+        if (record.SecondaryState != SecondaryState.InSync && primary is { State: ReplicaState.Faulted, Suspended: true }
+            && copy is not null && Rebuild.Descends(copy, primary) && !Rebuild.Descends(primary, copy))
+        {
+            return $"the record does not name a copy in sync, but {copy.Node} has writes that {primary.Node} lacks. "
+                + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on {primary.Node}";
+        }
+
+        return FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
+    }
 
     /// <summary>
     /// A secondary that gets in sync can take over. Nothing is overwritten unless the primary can still write its lineage. No copy is
