@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Colo.Replication;
 
 /// <summary>Orders the connections of a volume's guests. The primary issues it when a connection opens, and it never changes.</summary>
-/// <param name="Number">Rises within a term. It follows the primary's clock, so that it also rises across a restart.</param>
+/// <param name="Number">Rises within a term, also across a restart of the primary. It does not depend on a clock.</param>
 /// <param name="Token">The fencing token that the guest gave in its export name, or 0.</param>
 public readonly record struct GuestTicket(long Term, long Number, long Token = 0)
 {

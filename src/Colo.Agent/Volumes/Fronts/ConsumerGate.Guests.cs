@@ -11,6 +11,12 @@ internal sealed partial class ConsumerGate
     /// <summary>A node accepts 32 connections for a volume. Twice that allows for a live migration, and for links that were lost.</summary>
     private const int MaxRemoteGuests = 64;
 
+    /// <summary>Above the tickets of older agents, which used the ticks of their clock.</summary>
+    private const long FirstTicketNumber = 1L << 60;
+
+    /// <summary>Enough for a new connection every second for half a year. It leaves 38 bits for the writes of the lineage.</summary>
+    private const long TicketsPerOpen = 1L << 24;
+
     private readonly List<GuestAdmission> guests = [];
 
     /// <summary>Each remote link has an export of its own. Together they count as one disk.</summary>
@@ -163,9 +169,9 @@ internal sealed partial class ConsumerGate
     {
         history = primary.Replica.Lineage?.Guests ?? default;
 
-        // The clock may have been set back since the last ticket.
+        // Each open of a primary writes its lineage, so the next open begins above the tickets of this one.
         long written = history.Newest is { Ticket: var newest } && newest.Term == primary.Spec.Term ? newest.Number : 0;
-        lastTicketNumber = Math.Max(written, time.GetUtcNow().UtcTicks);
+        lastTicketNumber = Math.Max(written, FirstTicketNumber + (primary.Before.Writes * TicketsPerOpen));
 
         // Unless the volume is new, a guest on any node may hold a ticket of an earlier primary.
         bool isNew = primary is { Spec.Term: 1, Before.Writes: 0 };
@@ -192,8 +198,7 @@ internal sealed partial class ConsumerGate
                 throw new IOException($"the VM with fencing token {fencingToken} does not follow, and did not take over");
             }
 
-            lastTicketNumber = Math.Max(lastTicketNumber + 1, time.GetUtcNow().UtcTicks);
-            GuestTicket ticket = new(primary.Spec.Term, lastTicketNumber, fencingToken);
+            GuestTicket ticket = new(primary.Spec.Term, ++lastTicketNumber, fencingToken);
             issued = issued.With(new(new(target.Node, ticket), OfOtherNode: null, Token: 0));
             return cache with { Ticket = ticket };
         }
