@@ -13,14 +13,13 @@ public static class RequestAnnotation
     /// <summary>Any value requests an immediate checkpoint.</summary>
     public const string Checkpoint = "colo.dev/checkpoint";
 
-    /// <summary>The term that the user saw.</summary>
+    /// <summary>
+    /// <c>TERM[,accept-data-loss=UID][,recovery-point=POINT]</c>. The options are part of the value, so that none outlives its request.
+    /// </summary>
     public const string Failover = "colo.dev/failover";
 
-    /// <summary>Failover option. The value is the volume's UID, which confirms that writes may be lost.</summary>
-    public const string AcceptDataLoss = "colo.dev/accept-data-loss";
-
-    /// <summary>Failover option that overrides the spec: LatestWrite or LastCheckpoint.</summary>
-    public const string RecoveryPoint = "colo.dev/recovery-point";
+    /// <summary>Older versions took the options from these annotations. A request beside one of them is refused.</summary>
+    public static readonly IReadOnlyList<string> FormerFailoverOptions = ["colo.dev/accept-data-loss", "colo.dev/recovery-point"];
 
     /// <summary>The node whose replica gets a full resync.</summary>
     public const string Resync = "colo.dev/resync";
@@ -35,7 +34,7 @@ public static class RequestAnnotation
     {
         RequestVerb.Switchover => [Switchover, Switchover + RequestedAt],
         RequestVerb.Checkpoint => [Checkpoint, Checkpoint + RequestedAt],
-        RequestVerb.Failover => [Failover, AcceptDataLoss, RecoveryPoint, Failover + RequestedAt],
+        RequestVerb.Failover => [Failover, Failover + RequestedAt, .. FormerFailoverOptions],
         RequestVerb.Resync => [Resync, Resync + RequestedAt],
         RequestVerb.Verify => [Verify, Verify + RequestedAt],
         _ => throw new ArgumentOutOfRangeException(nameof(verb), verb, "no such request"),
@@ -94,18 +93,22 @@ public sealed record VolumeRequests
             string text = string.Join(' ', RequestAnnotation.Of(verb).Select(Value));
             if (!pending.TryGetValue(verb, out PendingRequest? known) || known.Text != text)
             {
-                bool hasTime = DateTimeOffset.TryParse(
-                    Value(key + RequestAnnotation.RequestedAt), CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
-                    out DateTimeOffset made);
-                pending[verb] = new(text, hasTime && made < now ? made : now);
+                pending[verb] = new(text, ParseTime(Value(key + RequestAnnotation.RequestedAt)) is { } made && made < now ? made : now);
             }
 
             return value;
         }
 
-        string? failover = Request(RequestVerb.Failover);
-        FailoverRequest? request = failover is null ? null : ReadFailover(
-            failover, Value(RequestAnnotation.AcceptDataLoss), Value(RequestAnnotation.RecoveryPoint), unreadable);
+        FailoverRequest? request = null;
+        try
+        {
+            request = Request(RequestVerb.Failover) is { } failover ? ReadFailover(failover, Value, now) : null;
+        }
+        catch (FormatException e)
+        {
+            unreadable.Add(new(RequestVerb.Failover, false, $"{RequestAnnotation.Failover}: {e.Message}"));
+        }
+
         VolumeRequests read = new()
         {
             SwitchOverTo = Node(Request(RequestVerb.Switchover), RequestVerb.Switchover, unreadable),
@@ -171,26 +174,43 @@ public sealed record VolumeRequests
         return Printable.Of(text.Length > MaxValueLength ? text[..MaxValueLength] : text);
     }
 
-    private static FailoverRequest? ReadFailover(string term, string? acceptedUid, string? recoveryPoint, List<SettledRequest> unreadable)
+    /// <exception cref="FormatException">The message is for the user.</exception>
+    private static FailoverRequest ReadFailover(string value, Func<string, string?> annotation, DateTimeOffset now)
     {
+        const string Syntax = "TERM[,accept-data-loss=UID][,recovery-point=POINT]";
+        if (RequestAnnotation.FormerFailoverOptions.FirstOrDefault(key => annotation(key) is not null) is { } former)
+        {
+            throw new FormatException($"the annotation {former} is not supported. Repeat the request with the value {Syntax}");
+        }
+
+        string[] parts = value.Split(',', StringSplitOptions.TrimEntries);
+        bool hasTerm = long.TryParse(parts[0], NumberStyles.None, CultureInfo.InvariantCulture, out long term);
+        FailoverRequest request = parts.Skip(1).Aggregate(new FailoverRequest(term), (known, option) => option.Split('=') switch
+        {
+            ["accept-data-loss", var uid] => known with { ForceUid = uid, AcceptDataLoss = true },
+            ["recovery-point", var point] => known with
+            {
+                RecoveryPoint = Choice.Parse<RecoveryPoint>(point) ?? throw new FormatException(
+                    $"recovery-point must be {string.Join(" or ", Choice.Names<RecoveryPoint>())}, not '{point}'"),
+            },
+            _ => throw new FormatException($"expected {Syntax}, not '{value}'"),
+        });
+
         // A volume whose record is lost has term 0, and only a forced failover is possible.
-        if (!long.TryParse(term, NumberStyles.None, CultureInfo.InvariantCulture, out long ofTerm) || (ofTerm == 0 && acceptedUid is null))
+        if (!hasTerm || (term == 0 && !request.AcceptDataLoss))
         {
-            unreadable.Add(new(RequestVerb.Failover, false,
-                $"{RequestAnnotation.Failover}: expected the current term (status.term), not '{term}'"));
-            return null;
+            throw new FormatException($"expected the current term (status.term), not '{parts[0]}'");
         }
 
-        RecoveryPoint? point = recoveryPoint is null ? null : Choice.Parse<RecoveryPoint>(recoveryPoint);
-        if (recoveryPoint is not null && point is null)
-        {
-            string allowed = string.Join(" or ", Choice.Names<RecoveryPoint>());
-            unreadable.Add(new(RequestVerb.Failover, false, $"{RequestAnnotation.RecoveryPoint}: {allowed}, not '{recoveryPoint}'"));
-            return null;
-        }
-
-        return new FailoverRequest(ofTerm, point, acceptedUid, acceptedUid is not null);
+        // Without a time, the consent would not age while no operator runs, or in a backup.
+        const string TimeKey = RequestAnnotation.Failover + RequestAnnotation.RequestedAt;
+        return !request.AcceptDataLoss || ParseTime(annotation(TimeKey)) - now <= VolumeIntent.RequestLifetime
+            ? request
+            : throw new FormatException($"accept-data-loss needs the annotation {TimeKey} with the current time, which is {now:u}");
     }
+
+    private static DateTimeOffset? ParseTime(string? text) =>
+        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset time) ? time : null;
 
     private static string? Node(string? value, RequestVerb verb, List<SettledRequest> unreadable)
     {

@@ -55,8 +55,6 @@ internal sealed class AnsweringOperator(KubeApiServer server, string @namespace,
                 ["annotations"] = new JsonObject
                 {
                     [$"colo.dev/{verb}"] = null,
-                    ["colo.dev/accept-data-loss"] = null,
-                    ["colo.dev/recovery-point"] = null,
                 },
             },
         },

@@ -27,7 +27,6 @@ public sealed class RequestTests(ColoCluster cluster)
         string asked = annotations[$"colo.dev/{verb}"]!.GetValue<string>();
         asked.ShouldNotBeEmpty();
         asked.ShouldBe(value ?? asked);
-        annotations.ContainsKey("colo.dev/accept-data-loss").ShouldBeFalse();
     }
 
     [Theory]
@@ -122,22 +121,7 @@ public sealed class RequestTests(ColoCluster cluster)
         JsonObject annotations = await new AnsweringOperator(cluster.Server, coloctl.Namespace, "db").AnswerAsync(
             "failover", "Fulfilled", "node-b is primary");
         (await asking).ExitCode.ShouldBe(0);
-        annotations["colo.dev/failover"]!.GetValue<string>().ShouldBe("3");
-        annotations["colo.dev/accept-data-loss"]!.GetValue<string>().ShouldBe(uid);
-    }
-
-    [Fact]
-    public async Task A_failover_that_accepts_no_loss_takes_back_an_acceptance_that_was_left()
-    {
-        Coloctl coloctl = await cluster.AsAdminAsync();
-        string uid = await cluster.CreateVolumeAsync(coloctl.Namespace, "db");
-        await cluster.AnnotateAsync(coloctl.Namespace, "db", "colo.dev/accept-data-loss", uid);
-
-        (await coloctl.RunAsync("failover", "db", "--wait=false")).EnsureSuccess();
-
-        JsonNode annotations = await cluster.AnnotationsAsync(coloctl.Namespace, "db");
-        annotations["colo.dev/failover"]!.GetValue<string>().ShouldBe("3");
-        annotations["colo.dev/accept-data-loss"].ShouldBeNull();
+        annotations["colo.dev/failover"]!.GetValue<string>().ShouldBe($"3,accept-data-loss={uid}");
     }
 
     [Fact]

@@ -59,7 +59,8 @@ public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : 
         await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={term}");
         await AnsweredAsync("failover", "Refused");
         string uid = (string)(await Cluster.VolumeAsync(VolumeName))["metadata"]!["uid"]!;
-        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={term}", $"colo.dev/accept-data-loss={uid}");
+        await Cluster.AnnotateAsync(
+            VolumeName, $"colo.dev/failover={term},accept-data-loss={uid}", $"colo.dev/failover.requested-at={DateTimeOffset.UtcNow:O}");
         await AnsweredAsync("failover", "Fulfilled");
         (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(secondary);
     }

@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Cli.Cluster;
 
@@ -7,15 +6,9 @@ namespace Colo.Cli.Tests.Cluster;
 public sealed class VolumeRequestTests
 {
     [Fact]
-    public void A_failover_carries_the_recovery_point_and_otherwise_removes_the_one_of_an_earlier_request()
+    public void The_options_of_a_failover_are_part_of_its_value()
     {
-        Annotations(RecoveryPoint.LatestWrite)["colo.dev/recovery-point"]!.GetValue<string>().ShouldBe("LatestWrite");
-
-        JsonObject without = Annotations(null);
-        without.ContainsKey("colo.dev/recovery-point").ShouldBeTrue();
-        without["colo.dev/recovery-point"].ShouldBeNull("a merge patch removes what is null");
+        VolumeRequest.FailOver(3, acceptDataLoss: null, recoveryPoint: null).Value.ShouldBe("3");
+        VolumeRequest.FailOver(3, "uid", RecoveryPoint.LatestWrite).Value.ShouldBe("3,accept-data-loss=uid,recovery-point=LatestWrite");
     }
-
-    private static JsonObject Annotations(RecoveryPoint? point) =>
-        VolumeRequest.FailOver(3, acceptDataLoss: null, point).MergePatch("uid")["metadata"]!["annotations"]!.AsObject();
 }
