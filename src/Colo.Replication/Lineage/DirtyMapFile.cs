@@ -133,12 +133,24 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         Dirty.CopyTo(at, words);
         if (set)
         {
-            for (long grain = firstGrain; grain <= lastGrain; grain++)
-            {
-                words[(int)((grain / 8) - at)] |= (byte)(1 << (int)(grain % 8));
-            }
+            SetBits(words, (int)(firstGrain - (at * 8)), (int)(lastGrain - (at * 8)));
         }
 
         store.WriteMap(at, words);
+    }
+
+    private static void SetBits(Span<byte> bytes, int first, int last)
+    {
+        byte head = (byte)(0xff << (first % 8));
+        byte tail = (byte)(0xff >> (7 - (last % 8)));
+        if (first / 8 == last / 8)
+        {
+            bytes[first / 8] |= (byte)(head & tail);
+            return;
+        }
+
+        bytes[first / 8] |= head;
+        bytes[((first / 8) + 1)..(last / 8)].Fill(0xff);
+        bytes[last / 8] |= tail;
     }
 }
