@@ -28,9 +28,9 @@ internal static class NodeLoss
     /// <param name="apiWorksFor">Time for which the renewals of agents have arrived without a gap.</param>
     public static IEnumerable<NodeHeartbeats> Lost(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
     {
-        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout)];
+        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !IsBack(n))];
 
-        // If most nodes are silent, the control plane is probably the part that is cut off.
+        // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that.
         return silent.Length * 2 > nodes.Count
             ? []
             : silent.Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));

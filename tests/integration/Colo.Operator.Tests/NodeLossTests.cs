@@ -24,8 +24,12 @@ public sealed class NodeLossTests
         NodeLoss.Lost([Alive, new("x", TimeSpan.FromHours(1), null)], TimeSpan.FromHours(1)).ShouldBeEmpty();
 
     [Fact]
-    public void No_node_is_lost_while_most_agents_are_silent() =>
-        NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 5, 5)], TimeSpan.FromHours(1)).ShouldBeEmpty();
+    public void No_node_is_lost_while_most_nodes_are_silent() =>
+        NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 20, 20)], TimeSpan.FromHours(1)).ShouldBeEmpty();
+
+    [Fact]
+    public void A_living_node_whose_agent_was_removed_does_not_count_as_silent() =>
+        NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 600, 1)], TimeSpan.FromHours(1)).ShouldHaveSingleItem().Node.ShouldBe("x");
 
     [Fact]
     public void A_node_is_back_only_after_a_heartbeat()
