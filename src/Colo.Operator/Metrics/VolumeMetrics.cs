@@ -21,7 +21,7 @@ internal sealed class VolumeMetrics
     private readonly TimeProvider time;
     private readonly ConcurrentDictionary<ObjectKey, VolumePhase> shown = new();
 
-    public VolumeMetrics(CollectorRegistry registry, AgentWatcher watcher, TimeProvider time)
+    public VolumeMetrics(CollectorRegistry registry, AgentWatcher watcher, TimeProvider time, AgentTls? tls = null)
     {
         this.time = time;
         MetricFactory make = Prometheus.Metrics.WithCustomRegistry(registry);
@@ -34,6 +34,11 @@ internal sealed class VolumeMetrics
             new HistogramConfiguration { Buckets = [1, 2, 3, 3.5, 4, 4.5, 5, 6, 8, 10, 15, 30, 60] });
         agents = make.CreateGauge("colo_operator_agents", "agents by state", "state");
         registry.AddBeforeCollectCallback(() => Count(watcher));
+        if (tls is not null)
+        {
+            Gauge expiry = make.CreateGauge("colo_certificate_expiry_timestamp_seconds", "when the operator's certificate expires");
+            registry.AddBeforeCollectCallback(() => expiry.Set(new DateTimeOffset(tls.Own().NotAfter).ToUnixTimeSeconds()));
+        }
     }
 
     public void Forget(ObjectKey key)

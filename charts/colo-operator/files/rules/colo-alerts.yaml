@@ -192,3 +192,14 @@ groups:
           runbook: >-
             Run `kubectl get pods -A -l app.kubernetes.io/name=colo-operator,app.kubernetes.io/component=operator` and read the pods'
             logs. If a primary's node fails meanwhile, the failover happens when an operator runs again.
+      - alert: ColoCertificateExpiresSoon
+        expr: colo_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.job }} {{ $labels.instance }} expires within three weeks"
+          description: >-
+            After that, its new connections are rejected. If it is the operator's certificate, no volume fails over any more.
+          runbook: >-
+            For the operator with tls.mode selfSigned, run `helm upgrade`. For an agent, read its log and run `kubectl get csr`.
+            With cert-manager, run `kubectl describe certificate -A -l app.kubernetes.io/name=colo-operator`.

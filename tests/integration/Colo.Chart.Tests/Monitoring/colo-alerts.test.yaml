@@ -384,3 +384,24 @@ tests:
       - expr: count_over_time(ALERTS{alertname="ColoVmNotProtected",alertstate="firing"}[10m])
         eval_time: 10m
         exp_samples: []
+
+  - name: ColoCertificateExpiresSoon fires 20 days before the end
+    interval: 1m
+    input_series:
+      - series: 'colo_certificate_expiry_timestamp_seconds{job="colo-operator"}'
+        values: '1728000x70'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoCertificateExpiresSoon",alertstate="firing"}
+        eval_time: 65m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ColoCertificateExpiresSoon",alertstate="firing",job="colo-operator",severity="warning"}'
+            value: 1
+  - name: ColoCertificateExpiresSoon does not fire 30 days before the end, when an agent renews
+    interval: 1m
+    input_series:
+      - series: 'colo_certificate_expiry_timestamp_seconds{job="colo-agent"}'
+        values: '2592000x70'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ColoCertificateExpiresSoon"}
+        eval_time: 65m
+        exp_samples: []
