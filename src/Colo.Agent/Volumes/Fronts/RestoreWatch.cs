@@ -14,7 +14,10 @@ internal sealed class RestoreWatch(TimeProvider time)
     private readonly Lock guard = new();
     private VolumeRecord? newest;
     private bool isRestored;
-    private (long At, long Changes)? refreshed;
+    private volatile bool hasChanged;
+    private long? refreshedAt;
+
+    public void NoteChange() => hasChanged = true;
 
     /// <summary>Notes a record that the front is about to follow. True if its primary may lack writes that the front has made.</summary>
     public bool NamesOutdatedCopy(VolumeRecord read)
@@ -36,18 +39,16 @@ internal sealed class RestoreWatch(TimeProvider time)
     /// <summary>
     /// Reads the record now and then while the front writes, because the API server may be down when the link ends. Does not wait.
     /// </summary>
-    /// <param name="changes">The number of the front's changes so far.</param>
-    public void RefreshIfDue(long changes, PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
+    public void RefreshIfDue(PrimaryLink link, long term, Func<Task<VolumeRecord?>> readAsync)
     {
         lock (guard)
         {
-            if ((!isRestored && changes == (refreshed?.Changes ?? 0))
-                || (refreshed is { At: var at } && time.GetElapsedTime(at) < RefreshInterval))
+            if ((!isRestored && !hasChanged) || (refreshedAt is { } at && time.GetElapsedTime(at) < RefreshInterval))
             {
                 return;
             }
 
-            refreshed = (time.GetTimestamp(), changes);
+            (refreshedAt, hasChanged) = (time.GetTimestamp(), false);
         }
 
         _ = RefreshAsync(link, term, readAsync);

@@ -77,7 +77,7 @@ internal sealed partial class VolumeFront
                     isStalled = !current.HasEnded && ages.HasOldRequest();
                     if (!current.HasEnded && !isStalled)
                     {
-                        restores.RefreshIfDue(Interlocked.Read(ref changes), current, LastLink().Term, readAsync);
+                        restores.RefreshIfDue(current, LastLink().Term, readAsync);
                         continue;
                     }
                 }

@@ -178,6 +178,7 @@ internal sealed partial class VolumeFront : IVolumeFront
         if (request.NeedsFlush)
         {
             Interlocked.Increment(ref changes);
+            restores.NoteChange();
         }
         else if (request.Operation == NbdOperation.Flush)
         {

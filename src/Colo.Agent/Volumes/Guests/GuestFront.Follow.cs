@@ -208,7 +208,7 @@ internal sealed partial class GuestFront
             }
             else if (current is { Link.HasEnded: false } use)
             {
-                restores.RefreshIfDue(unflushed.Total, use.Link, use.Primary.Term, async () => (await endpoint.ReadRecordAsync()).Record);
+                restores.RefreshIfDue(use.Link, use.Primary.Term, async () => (await endpoint.ReadRecordAsync()).Record);
             }
         }
     }

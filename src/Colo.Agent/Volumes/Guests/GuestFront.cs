@@ -139,6 +139,11 @@ internal sealed partial class GuestFront : IClientDevice
     /// <summary>False if a change must be repeated, because the next link may have been checked before the change was counted.</summary>
     private bool TryCount(in Attempt succeeded)
     {
+        if (succeeded.Request.IsChange)
+        {
+            restores.NoteChange();
+        }
+
         if (succeeded.Request.NeedsFlush)
         {
             unflushed.Add();
