@@ -37,7 +37,9 @@ public sealed partial class Replica
                     request, RecordsOf(known.Spec), metadata, primary, environment.NodeName, token);
 
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
-                bool hasOwnWrites = request.SetAside || lineage is { Record.ServedAlone: true };
+                // Without its lineage, nothing shows that a former primary has no writes of its own.
+                bool hasOwnWrites = request.SetAside
+                    || (lineage?.Record.ServedAlone ?? (files.HasDisk && known is { Spec.Role: Role.Primary, Released: false }));
                 string? reason = record is null ? null
                     : record.Secondary == environment.NodeName ? fault ?? "a new copy takes its place"
                     : hasOwnWrites ? "it may be the only copy with some acknowledged writes"
