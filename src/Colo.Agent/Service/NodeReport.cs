@@ -38,6 +38,7 @@ public sealed class NodeReport(
             BufferMemoryBytes = memory.TotalBytes,
             BufferMemoryReservedBytes = memory.ReservedBytes,
             FreeVolumes = Math.Max(0, options.Limits.MaxVolumes - volumes.Count),
+            UnreachableVolumes = { fronts.Unreachable.All() },
 
             // Keep this order. A list that lacks the fronts that a shutdown has closed must be marked as stopping.
             Fronts = { fronts.All() },

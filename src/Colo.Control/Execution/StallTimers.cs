@@ -9,6 +9,9 @@ namespace Colo.Control;
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
 {
+    /// <summary>Like <see cref="SecondaryUnreachable"/>.</summary>
+    public TimeSpan PrimaryUnreachable { get; init; }
+
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
@@ -21,7 +24,7 @@ internal sealed class StallTimers(TimeProvider time)
     /// <summary>A resync that lasts this long makes progress. One that meets a full pool ends within seconds.</summary>
     private static readonly TimeSpan SteadyResync = TimeSpan.FromSeconds(30);
 
-    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, consumerAway;
+    private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, consumerAway;
     private (long Token, long Since)? followAttempt;
     private bool hasTriedToFill;
 
@@ -48,6 +51,7 @@ internal sealed class StallTimers(TimeProvider time)
             Measure(ref unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
             Measure(ref unreachable, secondary is { Answers: false }, secondary?.Node))
         {
+            PrimaryUnreachable = Measure(ref primaryUnreachable, primary is { Answers: false }, primary?.Node),
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };

@@ -11,6 +11,9 @@ public sealed record ReconcileRequest(ReplicatedVolume Volume, VolumeIntent Inte
 
     public IReadOnlyList<NodeFacts>? Candidates { get; init; }
 
+    /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
+    public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
+
     /// <inheritdoc cref="VolumeInput.Pods"/>
     public IReadOnlyDictionary<string, PodCheck> Pods { get; init; } = ReadOnlyDictionary<string, PodCheck>.Empty;
 

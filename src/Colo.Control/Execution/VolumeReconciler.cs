@@ -109,6 +109,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Metadata = request.Volume.Metadata,
             Candidates = request.Candidates,
             Holders = request.Holders,
+            UnheardNodes = request.UnheardNodes,
             PrimaryNodeBefore = request.Volume.Status?.ObservedPrimaryNode,
             PrimaryChosenAtRevision = request.Volume.Status?.PrimaryChosenAtRevision,
             DiskSizeBefore = request.Volume.Status?.Size,

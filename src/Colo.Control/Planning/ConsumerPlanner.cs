@@ -83,17 +83,19 @@ public static class ConsumerPlanner
     /// </summary>
     /// <param name="newestRevision">The highest revision that was seen. The known record is complete if it has this revision.</param>
     /// <param name="term">The term of the rebuilt record.</param>
-    internal static ConsumerPlan Recover(VolumeInput input, long newestRevision, long term)
+    /// <param name="primary">The primary of the rebuilt record. It has read every record by which it admitted a successor.</param>
+    internal static ConsumerPlan Recover(VolumeInput input, long newestRevision, long term, ObservedReplica? primary)
     {
         VolumeRecord? known = input.KnownRecord;
         long knownRevision = known?.Revision ?? 0;
+        long revokedBelow = primary?.RecordRevision > knownRevision ? primary.RevokedBelow : 0;
         VolumeConsumer[] later =
         [
-            .. input.Fronts.Where(f => f.Access is not null && f.Token > knownRevision)
+            .. input.Fronts.Where(f => f.Access is not null && f.Token > knownRevision && f.Token >= revokedBelow)
                 .Where(f => f.Token <= newestRevision + VolumeObserver.MaxRevisionsAhead)
                 .Select(f => new VolumeConsumer(f.Node, f.Token, f.Access!.Value)),
         ];
-        VolumeConsumer[] recorded = [.. known?.Consumers.Where(c => MayBeInUse(input, c)) ?? []];
+        VolumeConsumer[] recorded = [.. known?.Consumers.Where(c => c.Token >= revokedBelow && MayBeInUse(input, c)) ?? []];
 
         // The lost record may have revoked these. A failover that discards writes revokes all consumers.
         VolumeConsumer[] doubtful = [.. recorded.Where(c => knownRevision < newestRevision && !FrontOn(input, c.Node).Answers)];

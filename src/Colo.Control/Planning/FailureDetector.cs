@@ -39,6 +39,9 @@ public static class FailureDetector
     /// <summary>A primary that can reach the record resumes I/O within seconds. This leaves time for a slow API server.</summary>
     public static readonly TimeSpan HeldTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>For a primary that renews its Lease, but accepts no connection. It is as long as a restart of its agent may take.</summary>
+    public static readonly TimeSpan UnreachableTimeout = RestartTimeout;
+
     /// <summary>A copy that may lack unflushed writes is promoted only after the complete copy has been unreachable this long.</summary>
     public static readonly TimeSpan CompleteCopyTimeout = TimeSpan.FromSeconds(30);
 
@@ -69,9 +72,13 @@ public static class FailureDetector
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
         : primary is { Answers: true, Term: > 0 } && primary.Term < record.Term && secondary?.IsPrimaryOf(record.Term) == true
             ? new(PrimaryHealth.Faulted, default, $"the copy of term {record.Term} is on {secondary.Node}. Were the disks swapped?")
-        : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted && secondary is not { MayMissWrites: true }
-            && FailoverPolicy.Automatic(input.Spec, record, secondary).Verdict == FailoverVerdict.Allowed
+        : secondary is { MayMissWrites: true } || FailoverPolicy.Automatic(input.Spec, record, secondary).Verdict != FailoverVerdict.Allowed
+            ? null
+        : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
+        : input.Stalls.PrimaryUnreachable >= UnreachableTimeout
+            && input.Candidates?.FirstOrDefault(n => n.UnreachableVolumes.Contains(input.Uid)) is { } waiting
+            ? new(PrimaryHealth.Dead, default, $"neither the operator nor the guest on {waiting.Name} can reach {primary.Node}")
         : null;
 
     /// <param name="primary">The node that the record names.</param>

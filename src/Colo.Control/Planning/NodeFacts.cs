@@ -21,6 +21,12 @@ public sealed record NodeFacts(string Name)
     /// <summary>The node gets no new replicas, and its replicas move away.</summary>
     public bool Excluded { get; init; }
 
+    /// <summary>It reports a copy of this volume that the record does not name. A new replica would replace that copy.</summary>
+    public bool HasIgnoredCopy { get; init; }
+
+    /// <summary>UIDs of the volumes whose primary the guests or pods of this node cannot reach.</summary>
+    public IReadOnlyCollection<string> UnreachableVolumes { get; init; } = [];
+
     /// <summary>The agent answers, but its Node was deleted, and with it any label that excluded it. It gets no new replicas.</summary>
     public bool IsRemoved { get; init; }
 

@@ -54,6 +54,11 @@ internal sealed class NodeFilter
             return "excluded from placement";
         }
 
+        if (node.HasIgnoredCopy)
+        {
+            return "has a copy that the record does not name";
+        }
+
         if (!node.Schedulable)
         {
             return "cordoned";

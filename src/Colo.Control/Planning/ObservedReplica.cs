@@ -37,6 +37,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long RecordRevision { get; init; }
 
+    /// <summary>The record of <see cref="RecordRevision"/> had no consumer with a lower token.</summary>
+    public long RevokedBelow { get; init; }
+
     /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it. Null if unknown.</summary>
     public SecondaryState? RecordedSecondary { get; init; }
 
@@ -177,6 +180,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         HighestTerm = status.HighestTerm,
         RecordId = status.RecordId,
         RecordRevision = status.RecordRevision,
+        RevokedBelow = status.RevokedBelow,
         RecordedSecondary = status.SecondaryState == SecondaryState.Unspecified
             ? null
             : Choice.Known(status.SecondaryState, SecondaryState.None),

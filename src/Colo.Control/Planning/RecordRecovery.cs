@@ -278,7 +278,8 @@ internal static class RecordRecovery
     {
         // An edit may have raised the term, and a term never falls.
         long term = input.Record?.Term > rebuilt.Term ? input.Record.Term + 1 : rebuilt.Term;
-        ConsumerPlan recovered = isForced ? ConsumerPlan.None : ConsumerPlanner.Recover(input, NewestRevision(input), term);
+        ConsumerPlan recovered =
+            isForced ? ConsumerPlan.None : ConsumerPlanner.Recover(input, NewestRevision(input), term, input.Replica(rebuilt.Primary));
         if (ConsumerPlanner.AwaitedCheck(input, recovered) is { } awaited)
         {
             // A running consumer stops for good if it reads a record that does not name it.

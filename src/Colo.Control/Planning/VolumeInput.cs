@@ -16,6 +16,12 @@ public sealed record VolumeInput(
     /// <summary>Nodes that have a finalizer on the volume. They get a delete call even if they report no replica.</summary>
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
+    /// <summary>
+    /// Agents that have never answered this process, if the volume was Pending when it started. The object may come from a backup, and
+    /// they may hold its copies.
+    /// </summary>
+    public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
+
     /// <summary>Includes revisions that were reported by agents that are unreachable now.</summary>
     public long HighestRevision { get; init; }
 

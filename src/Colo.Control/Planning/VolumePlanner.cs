@@ -10,7 +10,8 @@ public static class VolumePlanner
 
     public static VolumePlan Plan(VolumeInput input)
     {
-        ConsumerPlan consumers = ConsumerPlanner.Plan(input);
+        ObservedReplica[] ignored = ReportTrust.Ignored(input);
+        ConsumerPlan consumers = ConsumerPlanner.Plan(input with { Nodes = [.. input.Nodes.Except(ignored)] });
         string[] inUseOn = [.. consumers.Consumers.Select(c => c.Node).Union(ConsumerPlanner.OfLostRecord(input))];
         if (input.Intent.Delete && inUseOn.Length == 0 && input.UnfinishedCopy is null)
         {
@@ -18,7 +19,7 @@ public static class VolumePlanner
         }
 
         // A volume that is still in use keeps its failovers and repairs, even if it is to be deleted.
-        VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input));
+        VolumePlan plan = FillPlanner.Apply(input, PlanReplicas(input, ignored));
         string users = string.Join(" and ", inUseOn);
         string awaited = users.Length > 0 ? $"no pod on {users} uses the volume"
             : $"it is copied to {input.UnfinishedCopy}, or that volume is deleted";
@@ -31,9 +32,8 @@ public static class VolumePlanner
         };
     }
 
-    private static VolumePlan PlanReplicas(VolumeInput input)
+    private static VolumePlan PlanReplicas(VolumeInput input, ObservedReplica[] ignored)
     {
-        ObservedReplica[] ignored = ReportTrust.Ignored(input);
         if (ignored.Length == 0)
         {
             return PlanFromReports(input);
@@ -44,7 +44,7 @@ public static class VolumePlanner
         VolumePlan plan = PlanFromReports(input with
         {
             Nodes = [.. input.Nodes.Except(ignored)],
-            Candidates = input.Candidates?.Select(n => nodes.Contains(n.Name) ? n with { Excluded = true } : n).ToArray(),
+            Candidates = input.Candidates?.Select(n => nodes.Contains(n.Name) ? n with { HasIgnoredCopy = true } : n).ToArray(),
         });
         string consent = ReportTrust.ConsentFor(input, input.TrustedNodes.Where(n => input.Replica(n) is not null).Union(nodes));
         return plan.Consent is not null ? plan : plan with
@@ -201,6 +201,14 @@ public static class VolumePlanner
             (string primary, string secondary) = input.Candidates is { } candidates
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
+
+            if (input.UnheardNodes.Where(n => input.Facts(n) is { Excluded: false }).Order(StringComparer.Ordinal).FirstOrDefault()
+                is { } unheard)
+            {
+                string message = $"{unheard} has not answered since the operator started. If etcd was restored, it may hold this volume's "
+                    + $"data. Bring it back, or run `kubectl label node {unheard} colo.dev/excluded=true` to create the volume empty";
+                return Unplaced(VolumeState.Unplaced, message, UnappliedSpec.NoPlacement);
+            }
 
             // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
             VolumeRecord first = new(input.Uid, 1, primary, secondary, SecondaryState.Syncing)

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -24,6 +25,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
+    private readonly ConcurrentDictionary<string, bool> pendingAtStart = new(StringComparer.Ordinal);
     private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
@@ -83,6 +85,10 @@ public sealed class ClusterWatch : IDisposable
     public IEnumerable<string> KnownNodes => leases.List().Select(l => AgentLease.Read(l.Metadata, l.Value.Spec)?.Node)
         .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
 
+    /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
+    public IReadOnlyCollection<string> UnheardNodesFor(string uid) =>
+        pendingAtStart.ContainsKey(uid) ? [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)] : [];
+
     /// <summary>Stops when any watch stops, because the cached state would otherwise stay outdated.</summary>
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(
@@ -106,6 +112,11 @@ public sealed class ClusterWatch : IDisposable
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
         index.Apply(change);
+        if (change.New is { Value.Status.Term: 0 } pending && !volumes.All(v => v.Synced.IsCompleted))
+        {
+            pendingAtStart[pending.Uid] = true;
+        }
+
         queue.Add(change.Key);
         VolumeChanged?.Invoke(change);
     }

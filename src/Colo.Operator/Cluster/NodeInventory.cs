@@ -162,6 +162,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
                 ? status.BufferMemoryBytes - status.BufferMemoryReservedBytes
                 : null,
             FreeVolumes = agent.Status is { HasFreeVolumes: true } reported ? reported.FreeVolumes : null,
+            UnreachableVolumes = agent is { Answers: true, Status: { } now } ? now.UnreachableVolumes : [],
             Pools = (agent.Status?.Pools ?? [])
                 .ToDictionary(p => p.Name, p => Describe(p, volumes[p.Name], promised), StringComparer.Ordinal),
         };

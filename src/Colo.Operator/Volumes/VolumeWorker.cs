@@ -120,6 +120,7 @@ internal sealed class VolumeWorker(
         {
             Holders = VolumeFinalizers.NodesOf(volume.Metadata.Finalizers, cluster.KnownNodes.Concat(NamedIn(volume.Value.Status))),
             Candidates = nodes.Facts(),
+            UnheardNodes = cluster.UnheardNodesFor(volume.Uid),
         };
 
     private TimeSpan Postpone(VolumeSession session, string busy)

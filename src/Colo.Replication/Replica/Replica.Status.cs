@@ -27,6 +27,7 @@ public sealed partial class Replica
             status.FillState = known.Fill;
             status.RecordId = known.RecordId;
             status.RecordRevision = Math.Max(status.RecordRevision, known.RecordRevision);
+            status.RevokedBelow = known.RevokedBelow;
             status.HighestTerm = known.HighestTerm;
         }
 

@@ -29,6 +29,9 @@ public sealed record StoredReplica
     /// <summary>The highest revision of the record that this replica has seen. It never falls.</summary>
     public long RecordRevision { get; init; }
 
+    /// <summary>A record that this replica has seen had no consumer with a lower token. A restore must not bring such a grant back.</summary>
+    public long RevokedBelow { get; init; }
+
     /// <summary>The record says, or may say, that a guest has written here.</summary>
     public bool MayHoldData { get; init; }
 

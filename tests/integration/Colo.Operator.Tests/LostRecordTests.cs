@@ -46,6 +46,28 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
         await guest.VerifyAsync();
     }
 
+    [Fact]
+    public async Task A_volume_that_was_Pending_before_the_operator_started_waits_for_an_agent_that_may_hold_its_data()
+    {
+        await HostNodesAsync("a", "b");
+        AgentUnderTest away = await Cluster.AddNodeAsync("x");
+        await away.LoggedAsync("is held and renewed");
+        await away.KillAsync();
+        await Cluster.CreateVolumeAsync("v");
+        await Cluster.Admin.OutputAsync(
+            "patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--subresource=status", "--type=merge", "-p",
+            """{"status":{"phase":"Pending"}}""");
+
+        await HostOperatorAsync();
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("v", "message"))?.Contains($"{away.Node} has not answered", StringComparison.Ordinal)
+                == true,
+            "the status names the node");
+        away.Launch();
+        await Cluster.PhaseAsync("v", "Protected");
+    }
+
     private async Task<long> RevisionAsync() =>
         long.Parse((await Cluster.StatusAsync("v", "recordRevision")).ShouldNotBeNull(), CultureInfo.InvariantCulture);
 }

@@ -12,6 +12,8 @@ public sealed class FrontReports
     /// <summary>Completes at the next change. Read it before <see cref="All"/> to miss none.</summary>
     public Task Changed => changed.Task;
 
+    public UnreachableVolumes Unreachable { get; } = new(TimeProvider.System);
+
     public IReadOnlyList<FrontStatus> All()
     {
         lock (guard)

@@ -12,7 +12,8 @@ namespace Colo.Agent.Volumes;
 
 /// <summary>Connects fronts to primaries: in this process, or through the replication listener of the primary's agent.</summary>
 public sealed class PrimaryLinks(
-    AgentOptions options, ConsumerGates gates, PeerClients clients, ClusterAccess cluster, BoundAddresses bound, ILogger<PrimaryLinks> log)
+    AgentOptions options, ConsumerGates gates, PeerClients clients, ClusterAccess cluster, BoundAddresses bound, FrontReports reports,
+    ILogger<PrimaryLinks> log)
 {
     /// <summary>As many requests as the server executes for one connection.</summary>
     private const int MaxInFlight = 256;
@@ -37,7 +38,7 @@ public sealed class PrimaryLinks(
     /// <exception cref="IOException">The primary is unreachable, or refuses the front.</exception>
     internal async Task<PrimaryLink> OpenAsync(FrontTarget target, CancellationToken token) => target.Primary == options.NodeName
         ? await gates.Of(target.Uid).OpenLocalAsync(target, token)
-        : await OpenRemoteAsync(target.Primary, ConsumerGates.ExportNameOf(target), guest: null, token);
+        : await OpenRemoteAsync(target.Uid, target.Primary, ConsumerGates.ExportNameOf(target), guest: null, token);
 
     /// <summary>Opens an export on the replication listener of a node, which may be this one.</summary>
     /// <exception cref="IOException">The agent is unreachable, or refuses the export.</exception>
@@ -53,7 +54,7 @@ public sealed class PrimaryLinks(
         {
             return target.Primary.Node == options.NodeName
                 ? await gates.Of(target.Volume.Uid).OpenLocalAsync(target, token)
-                : await OpenRemoteAsync(target.Primary.Node, target.ExportName, target.Purpose, token);
+                : await OpenRemoteAsync(target.Volume.Uid, target.Primary.Node, target.ExportName, target.Purpose, token);
         }
         catch (IOException e)
         {
@@ -61,10 +62,21 @@ public sealed class PrimaryLinks(
         }
     }
 
-    private async Task<PrimaryLink> OpenRemoteAsync(string primary, string export, GuestPurpose? guest, CancellationToken token)
+    private async Task<PrimaryLink> OpenRemoteAsync(string uid, string primary, string export, GuestPurpose? guest, CancellationToken token)
     {
         PeerSpec peer = new(primary, await AddressOfAsync(primary, mayReuse: guest is not (null or GuestPurpose.Resume), token), "", "");
-        NbdClientDevice device = await ConnectAsync(peer, export, fences: guest is not null, timeout: null, token);
+        NbdClientDevice device;
+        try
+        {
+            device = await ConnectAsync(peer, export, fences: guest is not null, timeout: null, token);
+            reports.Unreachable.Remove(uid);
+        }
+        catch (IOException e) when (e.InnerException is not NbdClientException { Kind: NbdClientErrorKind.Refused })
+        {
+            reports.Unreachable.Add(uid);
+            throw;
+        }
+
         try
         {
             return new RemoteLink(device, PrimaryCache.Parse(primary, device.Export.Description));

@@ -96,6 +96,51 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
+    public async Task A_frozen_guest_is_replaced_although_the_clock_of_the_primary_was_set_back()
+    {
+        await RestartAAsync(new("+2d"));
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice former = await NbdClient.ConnectAsync(UriOn("b", uid));
+        (await former.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await nodes.B.SignalAsync("STOP");
+        try
+        {
+            await RestartAAsync(clock: null);
+            await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("a", uid));
+            (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
+        }
+        finally
+        {
+            await nodes.B.SignalAsync("CONT");
+        }
+
+        (await former.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+
+        async Task RestartAAsync(SkewedClock? clock)
+        {
+            await nodes.A.KillAsync();
+            nodes.A.Clock = clock;
+            await nodes.A.StartAsync();
+        }
+    }
+
+    [Fact]
+    public async Task An_agent_reports_that_its_guest_cannot_reach_the_primary_until_it_can()
+    {
+        string uid = await nodes.CreateAsync("a", "b");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(UriOn("b", uid));
+        async Task<bool> IsReportedAsync() => (await nodes.B.Client.StatusAsync(new StatusRequest())).Node.UnreachableVolumes.Contains(uid);
+
+        await nodes.A.KillAsync();
+        await Eventually.TrueAsync(IsReportedAsync, "the agent reports the volume");
+        await nodes.A.StartAsync();
+
+        (await guest.FillAsync(0xaa)).ShouldBe(BlockStatus.Ok);
+        (await IsReportedAsync()).ShouldBeFalse();
+    }
+
+    [Fact]
     public async Task A_restarted_primary_remembers_that_the_guest_of_a_frozen_node_has_a_successor()
     {
         string uid = await nodes.CreateAsync("a", "b");

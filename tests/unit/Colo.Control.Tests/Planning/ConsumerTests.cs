@@ -266,6 +266,20 @@ public sealed class ConsumerTests
     }
 
     [Fact]
+    public void A_restored_record_does_not_bring_back_a_consumer_whose_revocation_the_primary_has_seen() =>
+        Rebuilt(Restored(Input([X], Uses(X))) with { Nodes = [Primary with { RevokedBelow = 9 }, Given.Secondary()] })
+            .Consumers.ShouldBeEmpty();
+
+    [Fact]
+    public void A_node_outside_the_record_that_reports_a_newer_copy_blocks_no_grant()
+    {
+        VolumeInput input = Input([], Asks("x"));
+        ObservedReplica stranger = Primary with { Node = "node-c", RecordRevision = 99 };
+
+        Next(input with { IsRecordConfirmed = true, Nodes = [.. input.Nodes, stranger] }).ShouldBe([new("x", 13, Exclusive)]);
+    }
+
+    [Fact]
     public void A_restored_record_keeps_a_silent_consumer_only_if_its_pod_exists_and_there_was_no_failover()
     {
         VolumeInput input = Restored(Input([X], Silent("x", 5)));

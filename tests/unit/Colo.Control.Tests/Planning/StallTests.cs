@@ -20,6 +20,18 @@ public sealed class StallTests
     }
 
     [Fact]
+    public void A_primary_that_renews_its_Lease_is_replaced_if_neither_the_operator_nor_a_guest_reaches_it()
+    {
+        VolumeInput input = Given.Input(Record, Given.Silent("node-a", 1), Given.Secondary());
+        Stalls stalls = new() { PrimaryUnreachable = Long };
+        NodeFacts[] nodes = [new("node-a"), new("node-b"), new("node-c") { UnreachableVolumes = [Given.Uid] }];
+
+        VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes[..2] }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Candidates = nodes }).Actions.ShouldBeEmpty();
+        Written(input with { Stalls = stalls, Candidates = nodes }).Primary.ShouldBe("node-b");
+    }
+
+    [Fact]
     public void A_secondary_that_lost_power_does_not_replace_a_complete_primary_that_only_waits()
     {
         VolumeInput input = Given.Input(
