@@ -70,8 +70,10 @@ public sealed class SetAsideTests
         await Guest.ExpectDiskAsync(Path.Combine(kept, "disk.raw"), 0x11, "0", "64k");
     }
 
-    [Fact]
-    public async Task A_former_primary_that_served_degraded_is_kept_aside_if_another_node_takes_its_place()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_former_primary_that_served_degraded_is_kept_aside_if_another_node_takes_its_place(bool canBeOpened)
     {
         await using AgentPair pair = await AgentPair.StartAsync();
         string uid = await pair.CreateAsync("replaced");
@@ -83,6 +85,12 @@ public sealed class SetAsideTests
             .ShouldBeTrue();
         await Eventually.TrueAsync(
             async () => (await pair.A.StatusAsync(uid)).State == ReplicaState.Fenced, "a knows that its term is over");
+        if (!canBeOpened)
+        {
+            await pair.A.KillAsync();
+            File.Delete(Path.Combine(pair.A.PoolDirectory, uid, "lineage.state"));
+            await pair.A.StartAsync();
+        }
 
         await pair.A.Client.DeleteAsync(new DeleteRequest { Volume = Ref(uid, 2), RecordRevision = pair.Record(uid).Revision });
 
