@@ -66,7 +66,9 @@ public class HungDiskTests
         await pair.B.TerminateAsync();
         using TempDirectory other = new();
         pair.B.OtherPool = other.File("pool");
-        Func<Task> goOn = await pair.DiskOfB!.HangAsync();
+
+        // An earlier hang could hold the pool's probe, and behind it the listing of the pool.
+        pair.DiskOfB!.HangAtFileNamed("replica.state");
         try
         {
             await pair.B.StartAsync();
@@ -83,7 +85,7 @@ public class HungDiskTests
         }
         finally
         {
-            await goOn();
+            pair.DiskOfB.Heal();
         }
 
         await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).State == ReplicaState.Prepared, "the replica is open");

@@ -97,13 +97,16 @@ public class ReplicationTests(PairFixture fixture) : IClassFixture<PairFixture>
     [Fact]
     public async Task A_replaced_primary_closes_its_files_so_that_its_pool_can_be_unmounted()
     {
-        string uid = await Pair.CreateAsync("retired");
-        await FailOverAsync(uid, RecoveryPoint.LatestWrite);
-        string directory = Path.GetDirectoryName(A.DiskPath(uid))!;
+        // The files are closed after the peer timeout, which is a minute for the shared pair.
+        await using AgentPair own = await AgentPair.StartAsync();
+        string uid = await own.CreateAsync("retired");
+        await own.B.Client.StopAsync(
+            new StopRequest { Volume = Ref(uid, own.RecordTakeover(uid)), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite });
+        string directory = Path.GetDirectoryName(own.A.DiskPath(uid))!;
         await Eventually.TrueAsync(
-            async () => !(await Tool.RunAsync("ls", "-l", $"/proc/{A.Pid}/fd")).Output.Contains(directory, StringComparison.Ordinal),
+            async () => !(await Tool.RunAsync("ls", "-l", $"/proc/{own.A.Pid}/fd")).Output.Contains(directory, StringComparison.Ordinal),
             "a has no file of the replica open");
-        (await A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Fenced);
+        (await own.A.StatusAsync(uid)).State.ShouldBe(ReplicaState.Fenced);
     }
 
     [Fact]

@@ -20,6 +20,13 @@ internal sealed class DiskFaults : IDisposable
     /// <summary>No request is answered.</summary>
     public void Hang() => answers.Reset();
 
+    /// <summary>Also holds the request that is being served.</summary>
+    public void HangNow()
+    {
+        Hang();
+        answers.Wait();
+    }
+
     public void GoOn() => answers.Set();
 
     /// <returns>0, or the errno that fails the request.</returns>

@@ -134,6 +134,17 @@ public sealed class FaultyDisk : IAsyncDisposable
         });
     }
 
+    /// <summary>Begins to hang at the first access to a file whose name starts with the prefix. <see cref="Heal"/> ends that.</summary>
+    public void HangAtFileNamed(string prefix) => FailFiles((_, file) =>
+    {
+        if (IsNamed(file, prefix))
+        {
+            faults.HangNow();
+        }
+
+        return false;
+    });
+
     /// <summary>Requests wait for most of the time.</summary>
     public Task<Func<Task>> SlowAsync()
     {
