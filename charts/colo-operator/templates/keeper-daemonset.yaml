@@ -1,10 +1,16 @@
 {{- if .Values.csi.enabled }}
 {{- $sockets := printf "%s/csi/keeper" .Values.agent.runDirectory -}}
+{{- $keeper := printf "%s-keeper" (include "colo-operator.fullname" .) -}}
+{{- range dig "spec" "template" "spec" "volumes" list (lookup "apps/v1" "DaemonSet" .Release.Namespace $keeper) }}
+{{- if and (eq .name "sockets") (ne .hostPath.path $sockets) }}
+{{- fail (printf "a change of agent.runDirectory ends the I/O of all pods. Stop them, delete the DaemonSet %s, and upgrade again" $keeper) }}
+{{- end }}
+{{- end -}}
 # The keeper holds the devices of a node while its agent restarts, and runs mkfs and mount for the agent.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  name: {{ include "colo-operator.fullname" . }}-keeper
+  name: {{ $keeper }}
   namespace: {{ .Release.Namespace }}
   {{- include "colo-operator.metadata" (list . "keeper") | nindent 2 }}
 spec:

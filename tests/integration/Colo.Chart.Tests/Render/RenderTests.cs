@@ -259,7 +259,7 @@ public sealed class RenderTests
             "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
             .Single(m => m.Kind == "PrometheusRule");
         string[] alerts = [.. rule.Spec["groups"]!.AsArray().SelectMany(g => g!["rules"]!.AsArray()).Select(r => (string)r!["alert"]!)];
-        alerts.Length.ShouldBe(12);
+        alerts.Length.ShouldBe(13);
         alerts.ShouldNotContain("ColoCheckpointTooOld");
     }
 }
