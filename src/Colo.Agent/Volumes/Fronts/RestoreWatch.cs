@@ -24,7 +24,10 @@ internal sealed class RestoreWatch(TimeProvider time)
     {
         lock (guard)
         {
-            isRestored |= read.Revision < newest?.Revision;
+            // A takeover without loss needs one more change before it, which records the secondary as InSync.
+            isRestored |= read.Revision < newest?.Revision
+                || (newest is { SecondaryState: not SecondaryState.InSync } && read.Term > newest.Term
+                    && read.Revision <= newest.Revision + 1);
             if (!isRestored)
             {
                 newest = read;

@@ -109,7 +109,7 @@ internal sealed partial class GuestFront
             {
                 // A local primary notices by itself that it was replaced. A remote one may be frozen.
                 LinkUse use = current;
-                await (IsRemote(use) ? WatchRecordAsync(use.Primary, use.Link.Ended, ages.HasOldRequest, token) : use.Link.Ended);
+                await WatchRecordAsync(use.Primary, use.Link.Ended, () => IsRemote(use) && ages.HasOldRequest(), token);
                 use.Link.End("the record names another primary or term");
                 await use.Link.DisposeAsync();
                 await ReconnectAsync(use, token);
@@ -165,13 +165,13 @@ internal sealed partial class GuestFront
         bool mayLackWrites = former.Noted is not null
             ? next.Link.Cache.HasGivenUpWritesSince(before)
             : (unflushed.Exist || endpoint.Unflushed.Exist) && !next.Link.Cache.HasWritesOf(before);
-        if (next.Link.Cache.IsSuperseded)
-        {
-            Fail("another guest has replaced it: one with a higher fencing token, or one that connected later on another node and wrote");
-        }
-        else if (next.Link.Cache.WasAcceptedSince(before))
+        if (next.Link.Cache.WasAcceptedSince(before))
         {
             Fail("acknowledged writes may be lost, because a user has accepted a disk with accept-disk");
+        }
+        else if (next.Link.Cache.IsSuperseded)
+        {
+            Fail("a guest with a higher fencing token or a later connection on another node has replaced it, or the disk was reverted");
         }
         else if (mayLackWrites)
         {

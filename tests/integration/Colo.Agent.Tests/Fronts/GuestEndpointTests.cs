@@ -126,6 +126,20 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     }
 
     [Fact]
+    public async Task A_guest_whose_ticket_is_newer_than_the_primarys_disk_must_not_continue()
+    {
+        string uid = await nodes.CreateAsync("x", "b");
+        Volumes.GuestTarget former = new(new("test", uid, uid), new("x", 1), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
+        {
+            Ticket = new(Term: 1, Number: long.MaxValue),
+        };
+
+        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(former, CancellationToken.None);
+
+        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+    }
+
+    [Fact]
     public async Task An_agent_reports_that_its_guest_cannot_reach_the_primary_until_it_can()
     {
         string uid = await nodes.CreateAsync("a", "b");

@@ -78,13 +78,15 @@ public sealed class VolumeFrontTests : IVolumeRecordStore
     }
 
     [Theory]
-    [InlineData(SecondaryState.Stale, BlockStatus.IoError)]
-    [InlineData(SecondaryState.InSync, BlockStatus.Ok)]
-    public async Task After_a_restore_a_guest_continues_only_on_a_copy_that_it_knew_to_be_in_sync(SecondaryState state, BlockStatus status)
+    [InlineData(SecondaryState.Stale, RequestFlags.None, BlockStatus.IoError)]
+    [InlineData(SecondaryState.Stale, RequestFlags.ForceUnitAccess, BlockStatus.IoError)]
+    [InlineData(SecondaryState.InSync, RequestFlags.None, BlockStatus.Ok)]
+    public async Task After_a_restore_a_guest_continues_only_on_a_copy_that_it_knew_to_be_in_sync(
+        SecondaryState state, RequestFlags flags, BlockStatus status)
     {
         using GuestClient guest = await GuestClient.ConnectAsync(NewEndpoint());
 
-        await RestoreAndFailOverAsync(state, () => guest.Disk.FillAsync(0xaa));
+        await RestoreAndFailOverAsync(state, () => guest.Disk.WriteAsync(0, new byte[4096], flags).BoundedAsync());
 
         (await CompletedAsync(guest.Disk.FillAsync(0xbb))).ShouldBe(status);
     }
