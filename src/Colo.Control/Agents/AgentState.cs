@@ -13,6 +13,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private string? address;
     private string? fault;
     private long lastHeartbeat = time.GetTimestamp();
+    private long lastMessage = time.GetTimestamp();
     private DateTimeOffset? lastSeen;
     private bool answers;
     private bool stopping;
@@ -49,7 +50,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         {
             return answers
                 ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid)) { Front = fronts.GetValueOrDefault(uid) }
-                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping };
+                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping, UnreachableFor = time.GetElapsedTime(lastMessage) };
         }
     }
 
@@ -105,7 +106,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     {
         lock (guard)
         {
-            lastHeartbeat = time.GetTimestamp();
+            lastMessage = lastHeartbeat = time.GetTimestamp();
             lastSeen = time.GetUtcNow();
             answers = true;
             messageCount++;

@@ -121,7 +121,10 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return nodes.Length == 0
             ? []
             : [.. (await agents.LookAsync(uid, nodes, token))
-                .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
+                .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0)
+                {
+                    UnreachableFor = a.UnreachableFor,
+                })];
     }
 
     /// <summary>True if the copy may be newer than the recorded primary, or if that primary reports no content.</summary>

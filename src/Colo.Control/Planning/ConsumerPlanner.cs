@@ -198,9 +198,11 @@ public static class ConsumerPlanner
     private static bool MayBeInUse(VolumeInput input, VolumeConsumer consumer) =>
         FrontOn(input, consumer.Node) is var front && (!front.Answers || front.Uses(consumer));
 
+    /// <summary>An agent that only renews its Lease cannot report a release. It keeps the volume while its node has a pod for it.</summary>
     private static bool IsLost(VolumeInput input, VolumeConsumer consumer, TimeSpan timeout) =>
-        FrontOn(input, consumer.Node) is { Answers: false, SilentFor: var silent }
+        FrontOn(input, consumer.Node) is { Answers: false, SilentFor: var silent } front
             ? silent >= timeout || (silent >= LostIfAbandoned && IsAbandoned(input, consumer.Node))
+                || (front.UnreachableFor >= timeout && HasPod(input, consumer.Node) == false)
             : IsAbandoned(input, consumer.Node);
 
     private static bool IsAbandoned(VolumeInput input, string node) => input.Pods.GetValueOrDefault(node) is { IsAbandoned: true };
@@ -217,7 +219,8 @@ public static class ConsumerPlanner
             : "only one node can use it at a time";
         return $"the volume is in use on {users}, and {rule}. "
             + (consumers.FirstOrDefault(c => !FrontOn(input, c.Node).Answers) is { } silent
-                ? $"The agent of {silent.Node} does not answer. It loses the volume after {LostOtherwise.TotalSeconds:0} s of silence"
+                ? $"The agent of {silent.Node} does not answer. It loses the volume after {LostOtherwise.TotalSeconds:0} s, "
+                    + "unless it renews its Lease and its pod exists"
                 : "Stop the pod that uses it there");
     }
 

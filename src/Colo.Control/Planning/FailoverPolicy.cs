@@ -63,13 +63,11 @@ public static class FailoverPolicy
             return Refuse("a forced failover needs --accept-data-loss", point);
         }
 
-        // The command may come late, or a second time. The resync shows that the primary is back and has all writes of that copy.
-        if (primary is { State: ReplicaState.Syncing, Connected: true, PoolFailingFor: null, ResyncObstacle.Length: 0 }
-            && survivor is { HoldsOlder: true } && record.SecondaryState != SecondaryState.InSync)
+        // The command may come late, or a second time. A serving primary needs it only if it cannot resync the other copy.
+        if (primary is { Serves: true, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 })
         {
-            return new(
-                FailoverVerdict.Wait,
-                $"{primary.Node} serves and resyncs {survivor.Node}. To discard its writes anyway, stop its agent first", point);
+            return Refuse(
+                $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent first", point);
         }
 
         ObservedReplica? successor = complete ?? survivor;

@@ -76,7 +76,10 @@ public static class FailureDetector
             ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
-        : input.Stalls.PrimaryUnreachable >= UnreachableTimeout
+
+        // This primary may still serve other guests, so the failover must not discard their writes.
+        : input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LatestWrite && input.Stalls.PrimaryUnreachable >= UnreachableTimeout
+            && input.Stalls.PrimaryUnreachable >= input.Spec.Failover.HeartbeatTimeout.Value * TimeoutFactorWhileConnected
             && input.Candidates?.FirstOrDefault(n => n.UnreachableVolumes.Contains(input.Uid)) is { } waiting
             ? new(PrimaryHealth.Dead, default, $"neither the operator nor the guest on {waiting.Name} can reach {primary.Node}")
         : null;

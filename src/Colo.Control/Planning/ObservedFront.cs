@@ -10,6 +10,9 @@ public sealed record ObservedFront(string Node, TimeSpan SilentFor, ConsumerAcce
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
 
+    /// <inheritdoc cref="ObservedAgent.UnreachableFor"/>
+    public TimeSpan UnreachableFor { get; init; }
+
     /// <summary>A front reports its token only after it has read the grant from the record.</summary>
     internal bool Uses(VolumeConsumer grant) => Access == grant.Access && (Token == 0 || Token == grant.Token);
 }

@@ -28,8 +28,17 @@ public static class ReportTrust
 
     /// <summary>Nodes outside a confirmed record that contradict it or its primary. Their copies are neither used nor deleted.</summary>
     internal static ObservedReplica[] Ignored(VolumeInput input) => input is { IsRecordConfirmed: true, KnownRecord: { } known }
-        ? [.. input.Nodes.Where(n => !MayBeNamed(input, n.Node) && (Contradicts(n, known) || IsOtherBranch(input, known, n)))]
+        ?
+        [
+            .. input.Nodes.Where(n => IsOfOtherRecord(n, known)
+                ? !known.Names(n.Node)
+                : !MayBeNamed(input, n.Node) && (Contradicts(n, known) || IsOtherBranch(input, known, n))),
+        ]
         : [];
+
+    /// <summary>Terms and revisions of two records cannot be compared, so no consent lets such a copy overrule a confirmed one.</summary>
+    internal static bool IsOfOtherRecord(ObservedReplica replica, VolumeRecord record) =>
+        replica.RecordId.Length > 0 && record.RecordId.Length > 0 && replica.RecordId != record.RecordId;
 
     /// <summary>A restored record soon reaches the revision of the lost one. Only the generations then show the writes since.</summary>
     private static bool IsOtherBranch(VolumeInput input, VolumeRecord record, ObservedReplica copy) =>
@@ -69,6 +78,5 @@ public static class ReportTrust
     internal static bool Names(this VolumeRecord record, string node) => node == record.Primary || node == record.Secondary;
 
     internal static bool Contradicts(ObservedReplica replica, VolumeRecord record) =>
-        replica.RecordRevision > record.Revision || replica.Term > record.Term
-        || (replica.RecordId.Length > 0 && record.RecordId.Length > 0 && replica.RecordId != record.RecordId);
+        replica.RecordRevision > record.Revision || replica.Term > record.Term || IsOfOtherRecord(replica, record);
 }

@@ -43,6 +43,15 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
         {
             failover = failover with { Verdict = FailoverVerdict.Refused, Reason = advice };
         }
+        else if (failover is { IsForced: true } && complete is null && input.TrustedNodes.Count > 0)
+        {
+            string trusted = string.Join(", ", input.TrustedNodes);
+            failover = failover with
+            {
+                Verdict = FailoverVerdict.Wait,
+                Reason = $"{ReportTrust.Annotation} names {trusted}, which reports no usable copy now. Repair it, or remove the annotation",
+            };
+        }
 
         PrimaryVerdict verdict = FailureDetector.EvaluatePromotion(record, primary, secondary, input)
             ?? FailureDetector.EvaluateStall(record, primary, secondary, input)

@@ -46,6 +46,15 @@ public static class VolumePlanner
             Nodes = [.. input.Nodes.Except(ignored)],
             Candidates = input.Candidates?.Select(n => nodes.Contains(n.Name) ? n with { HasIgnoredCopy = true } : n).ToArray(),
         });
+        if (ignored.Where(n => ReportTrust.IsOfOtherRecord(n, input.KnownRecord!)).Select(n => n.Node).ToArray() is [_, ..] former)
+        {
+            return plan with
+            {
+                Message = $"{plan.Message}. {string.Join(", ", former)} has a copy from before this volume was created again empty. "
+                    + $"It is kept. To use it, fill a new volume from {input.Uid}/disk.raw in that node's pool",
+            };
+        }
+
         string consent = ReportTrust.ConsentFor(input, input.TrustedNodes.Where(n => input.Replica(n) is not null).Union(nodes));
         return plan.Consent is not null ? plan : plan with
         {
@@ -202,11 +211,10 @@ public static class VolumePlanner
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
-            if (input.UnheardNodes.Where(n => input.Facts(n) is { Excluded: false }).Order(StringComparer.Ordinal).FirstOrDefault()
-                is { } unheard)
+            if (input.UnheardNodes.Where(n => input.Facts(n) is not null).Min(StringComparer.Ordinal) is { } unheard)
             {
                 string message = $"{unheard} has not answered since the operator started. If etcd was restored, it may hold this volume's "
-                    + $"data. Bring it back, or run `kubectl label node {unheard} colo.dev/excluded=true` to create the volume empty";
+                    + "data. Bring it back. If the volume was never used, you can instead delete it, or its claim, and create it again";
                 return Unplaced(VolumeState.Unplaced, message, UnappliedSpec.NoPlacement);
             }
 

@@ -27,6 +27,15 @@ public sealed class ConsumerTests
     }
 
     [Fact]
+    public void A_consumer_that_only_renews_its_Lease_loses_the_volume_when_its_pod_is_gone()
+    {
+        VolumeInput input = Input([X], Silent("x", 1) with { UnreachableFor = ConsumerPlanner.LostOtherwise }, Asks("y"));
+
+        Next(input).ShouldBeNull();
+        Next(With(input, "x", NoPod)).ShouldBe([new("y", 13, Exclusive)]);
+    }
+
+    [Fact]
     public void A_request_waits_for_the_check_of_its_pod()
     {
         ConsumerPlan plan = VolumePlanner.Plan(Input([], Asks("x")) with { Pods = new Dictionary<string, PodCheck>() }).Consumers;

@@ -100,12 +100,12 @@ public sealed class OtherBranchTests
     }
 
     [Fact]
-    public void A_forced_failover_waits_while_the_primary_is_back_and_resyncs_that_copy()
+    public void A_forced_failover_is_refused_while_the_primary_is_back_and_resyncs_that_copy()
     {
         ObservedReplica resyncing = Given.Secondary(stage: ReplicaState.Syncing) with { HoldsOlder = true, Content = "old" };
 
         Given.Plan(Given.Record(SecondaryState.Syncing), Given.Primary(stage: ReplicaState.Syncing), resyncing, intent: Force)
-            .Failover!.Verdict.ShouldBe(FailoverVerdict.Wait);
+            .Failover!.Verdict.ShouldBe(FailoverVerdict.Refused);
     }
 
     [Fact]

@@ -9,6 +9,7 @@ public sealed class StallTests
     private static readonly VolumeRecord Record = Given.Record() with { RecordId = "r1", Initialized = true, Revision = 12 };
     private static readonly VolumeRecord Stale = Record with { SecondaryState = SecondaryState.Stale };
     private static readonly ObservedReplica Degraded = Given.Primary(stage: ReplicaState.Degraded) with { Connected = false };
+    private static readonly VolumeIntent Forced = new() { Failover = new(7, ForceUid: Given.Uid, AcceptDataLoss: true) };
 
     [Fact]
     public void A_primary_that_cannot_reach_the_record_is_replaced_by_its_secondary()
@@ -28,6 +29,10 @@ public sealed class StallTests
 
         VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes[..2] }).Actions.ShouldBeEmpty();
         VolumePlanner.Plan(input with { Candidates = nodes }).Actions.ShouldBeEmpty();
+        ReplicatedVolumeSpec patient = input.Spec with { Failover = new() { HeartbeatTimeout = new(Long) } };
+        VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = patient }).Actions.ShouldBeEmpty();
+        ReplicatedVolumeSpec rollsBack = input.Spec with { Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = rollsBack }).Actions.ShouldBeEmpty();
         Written(input with { Stalls = stalls, Candidates = nodes }).Primary.ShouldBe("node-b");
     }
 
@@ -125,10 +130,40 @@ public sealed class StallTests
     {
         VolumeInput input = Given.Input(
             Stale, Given.Silent("node-a", 60), Given.Secondary(stage: ReplicaState.Prepared) with { Connected = false },
-            intent: new() { Failover = new(7, ForceUid: Given.Uid, AcceptDataLoss: true) });
+            intent: Forced);
 
         Written(input with { Nodes = [.. input.Nodes, Given.Secondary() with { Node = "node-c", Content = "old" }] })
             .Primary.ShouldBe("node-c");
+    }
+
+    [Fact]
+    public void A_forced_failover_that_comes_after_the_primary_has_returned_is_refused()
+    {
+        VolumeInput input = Given.Input(Stale, Degraded, Given.Secondary() with { Connected = false, Content = "old" }, intent: Forced);
+
+        VolumePlanner.Plan(input).Failover.ShouldNotBeNull().Verdict.ShouldBe(FailoverVerdict.Refused);
+        Written(input with { Nodes = [Degraded with { RejectsSecondary = true }, input.Nodes[1]] }).Primary.ShouldBe("node-b");
+    }
+
+    [Fact]
+    public void A_forced_failover_does_not_fall_back_to_the_secondary_while_the_trusted_node_is_silent()
+    {
+        VolumeInput input = Given.Input(Stale, Given.Silent("node-a", 60), Given.Secondary() with { Content = "old" }, intent: Forced);
+
+        VolumePlanner.Plan(input with { TrustedNodes = ["node-c"] }).Actions.ShouldBeEmpty();
+    }
+
+    [Fact]
+    public void A_copy_of_another_record_is_named_and_kept_even_if_it_is_trusted()
+    {
+        VolumeInput input = Given.Input(Record, Given.Primary(), Given.Secondary()) with { IsRecordConfirmed = true };
+        ObservedReplica former = Given.Primary() with { Node = "node-c", RecordId = "r0", RecordRevision = 99 };
+
+        VolumePlan plan = VolumePlanner.Plan(input with { Nodes = [.. input.Nodes, former], TrustedNodes = ["node-c"] });
+
+        plan.State.ShouldBe(VolumeState.Protected);
+        plan.Actions.OfType<VolumeAction.DeleteReplica>().ShouldBeEmpty();
+        plan.Message.ShouldContain("node-c has a copy from before");
     }
 
     private static VolumeRecord Written(VolumeInput input) =>
