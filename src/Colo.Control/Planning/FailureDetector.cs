@@ -76,13 +76,19 @@ public static class FailureDetector
             ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
-
-        // This primary may still serve other guests, so the failover must not discard their writes.
-        : input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LatestWrite && input.Stalls.PrimaryUnreachable >= UnreachableTimeout
-            && input.Stalls.PrimaryUnreachable >= input.Spec.Failover.HeartbeatTimeout.Value * TimeoutFactorWhileConnected
-            && input.Candidates?.FirstOrDefault(n => n.UnreachableVolumes.Contains(input.Uid)) is { } waiting
-            ? new(PrimaryHealth.Dead, default, $"neither the operator nor the guest on {waiting.Name} can reach {primary.Node}")
+        : secondary is { Connected: true } && IsCutOff(input) && WaitingNode(input) is { } waiting
+            ? new(PrimaryHealth.Dead, default, $"the operator cannot reach {primary.Node}, and a guest or pod on {waiting} waits for it")
         : null;
+
+    /// <summary>Such a primary may still serve other guests, so its failover must not discard their writes.</summary>
+    private static bool IsCutOff(VolumeInput input) =>
+        input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LatestWrite && input.Stalls.PrimaryUnreachable >= UnreachableTimeout
+        && input.Stalls.PrimaryUnreachable >= input.Spec.Failover.HeartbeatTimeout.Value * TimeoutFactorWhileConnected;
+
+    /// <summary>A control plane that has never reached the primary grants nothing, so a request for a grant waits for it too.</summary>
+    private static string? WaitingNode(VolumeInput input) =>
+        input.Candidates?.FirstOrDefault(n => n.UnreachableVolumes.Contains(input.Uid))?.Name
+        ?? input.Fronts.FirstOrDefault(f => !input.IsRecordConfirmed && f is { Access: not null, Token: 0 })?.Node;
 
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node, or null.</param>

@@ -202,7 +202,7 @@ public sealed class MovedCopyTests
         await volume[former].StartAsync();
 
         await volume.UntilAsync(
-            r => r.Status.Message.Contains($"{former} is not in the record", StringComparison.Ordinal), "the status names the copy");
+            r => r.Status.Message.Contains($"{former} has a copy from before", StringComparison.Ordinal), "the status names the copy");
     }
 
     /// <param name="unknown">The node that got its copy after the backup.</param>

@@ -34,6 +34,7 @@ public sealed class StallTests
         ReplicatedVolumeSpec rollsBack = input.Spec with { Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
         VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = rollsBack }).Actions.ShouldBeEmpty();
         Written(input with { Stalls = stalls, Candidates = nodes }).Primary.ShouldBe("node-b");
+        Written(input with { Stalls = stalls, Fronts = [new("node-c", TimeSpan.Zero, ConsumerAccess.Exclusive)] }).Term.ShouldBe(8);
     }
 
     [Fact]
