@@ -83,12 +83,12 @@ public static class ConsumerPlanner
     /// </summary>
     /// <param name="newestRevision">The highest revision that was seen. The known record is complete if it has this revision.</param>
     /// <param name="term">The term of the rebuilt record.</param>
-    /// <param name="primary">The primary of the rebuilt record. It has read every record by which it admitted a successor.</param>
+    /// <param name="primary">The primary of the rebuilt record.</param>
     internal static ConsumerPlan Recover(VolumeInput input, long newestRevision, long term, ObservedReplica? primary)
     {
         VolumeRecord? known = input.KnownRecord;
         long knownRevision = known?.Revision ?? 0;
-        long revokedBelow = primary?.RecordRevision > knownRevision ? primary.RevokedBelow : 0;
+        long revokedBelow = primary?.RevokedBelow ?? 0;
         VolumeConsumer[] later =
         [
             .. input.Fronts.Where(f => f.Access is not null && f.Token > knownRevision && f.Token >= revokedBelow)

@@ -37,7 +37,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long RecordRevision { get; init; }
 
-    /// <summary>The record of <see cref="RecordRevision"/> had no consumer with a lower token.</summary>
+    /// <summary>The primary has admitted a consumer that replaced all consumers with a lower token.</summary>
     public long RevokedBelow { get; init; }
 
     /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it. Null if unknown.</summary>

@@ -33,6 +33,9 @@ public sealed record WritingGuest(string Node, GuestTicket Ticket);
 /// <param name="Token">The highest fencing token of a connection that has sent a request.</param>
 public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? OfOtherNode, long Token)
 {
+    /// <summary>A consumer was admitted by a record that had no lower token. A restore must not bring such a grant back.</summary>
+    public long RevokedBelow { get; init; }
+
     public bool Supersedes(string node, GuestTicket ticket) =>
         (ticket.Token > 0 && ticket.Token < Token) || Replaces(Newest, node, ticket) || Replaces(OfOtherNode, node, ticket);
 
@@ -43,7 +46,10 @@ public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? O
             .. new[] { Newest, OfOtherNode, other.Newest, other.OfOtherNode }.OfType<WritingGuest>()
                 .OrderByDescending(guest => (guest.Ticket.Term, guest.Ticket.Number)).DistinctBy(guest => guest.Node),
         ];
-        return new(newest.ElementAtOrDefault(0), newest.ElementAtOrDefault(1), Math.Max(Token, other.Token));
+        return new(newest.ElementAtOrDefault(0), newest.ElementAtOrDefault(1), Math.Max(Token, other.Token))
+        {
+            RevokedBelow = Math.Max(RevokedBelow, other.RevokedBelow),
+        };
     }
 
     /// <summary>Between different tokens, the order of the connections does not count.</summary>

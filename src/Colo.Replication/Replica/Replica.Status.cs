@@ -26,8 +26,10 @@ public sealed partial class Replica
             secondary?.Fill(status);
             status.FillState = known.Fill;
             status.RecordId = known.RecordId;
-            status.RecordRevision = Math.Max(status.RecordRevision, known.RecordRevision);
-            status.RevokedBelow = known.RevokedBelow;
+
+            // A token is a revision. A secondary in sync does not read the record, so it may know only that one.
+            status.RevokedBelow = lineage?.Record.Guests.RevokedBelow ?? 0;
+            status.RecordRevision = Math.Max(Math.Max(status.RecordRevision, known.RecordRevision), status.RevokedBelow);
             status.HighestTerm = known.HighestTerm;
         }
 

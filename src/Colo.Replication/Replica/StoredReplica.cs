@@ -29,9 +29,6 @@ public sealed record StoredReplica
     /// <summary>The highest revision of the record that this replica has seen. It never falls.</summary>
     public long RecordRevision { get; init; }
 
-    /// <summary>The record of <see cref="RecordRevision"/> had no consumer with a lower token. Such grants are revoked.</summary>
-    public long RevokedBelow { get; init; }
-
     /// <summary>The record says, or may say, that a guest has written here.</summary>
     public bool MayHoldData { get; init; }
 

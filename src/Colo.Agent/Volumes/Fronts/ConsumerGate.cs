@@ -37,6 +37,7 @@ internal sealed partial class ConsumerGate
     private volatile VolumeRecord? lastRead;
     private volatile string? readFailure;
     private Task<PrimaryCache?>? describing;
+    private Task<bool> storedRevocations = Task.FromResult(true);
     private long readAt;
     private bool isClosed;
 
@@ -219,13 +220,30 @@ internal sealed partial class ConsumerGate
         }
 
         Task<PrimaryCache?> cache;
+        Task<bool> stored;
         lock (guard)
         {
             RequireNamedLocked(target);
+            stored = StoreRevocationsLocked();
             cache = describing ??= Task.Run(DescribeCacheAsync, CancellationToken.None);
         }
 
-        return await cache.WaitAsync(token) ?? throw new IOException("it no longer serves the volume");
+        return await stored.WaitAsync(token) && await cache.WaitAsync(token) is { } described
+            ? described
+            : throw new IOException("it no longer serves the volume");
+    }
+
+    /// <summary>Both copies store which tokens have a successor, so that a restored record cannot admit them again.</summary>
+    private Task<bool> StoreRevocationsLocked()
+    {
+        long lowest = Known?.Consumers.Select(c => c.Token).DefaultIfEmpty().Min() ?? 0;
+        if (lowest > history.RevokedBelow)
+        {
+            GuestHistory next = history = history with { RevokedBelow = lowest };
+            storedRevocations = Task.Run(() => primary.Replica.AddGuestsAsync(next));
+        }
+
+        return storedRevocations;
     }
 
     /// <summary>
@@ -252,6 +270,7 @@ internal sealed partial class ConsumerGate
         : record.Term != target.Term || record.Primary != node ? $"the record names {record.Primary} as primary of term {record.Term}"
         : record.ConsumerOn(target.Consumer)?.Token != target.Token
             ? $"the record has no consumer {target.Consumer} with token {target.Token}"
+        : target.Token < history.RevokedBelow ? $"token {target.Token} has a successor, so the record was restored. Recreate the pod"
         : primary.AwaitsFill() ? FilledExports.Refusal
         : null;
 

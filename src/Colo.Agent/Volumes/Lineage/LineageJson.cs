@@ -75,12 +75,14 @@ internal static class LineageJson
     private static StoredLineage ReadStored(ReadOnlySpan<byte> json) =>
         JsonSerializer.Deserialize(json, LineageJsonContext.Default.StoredLineage) ?? throw new JsonException("null");
 
-    private static StoredGuests ToStored(GuestHistory guests) => new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token);
+    private static StoredGuests ToStored(GuestHistory guests) =>
+        new(ToStored(guests.Newest), ToStored(guests.OfOtherNode), guests.Token, guests.RevokedBelow);
 
     private static StoredWriter? ToStored(WritingGuest? writer) => writer is null ? null : new(writer.Node, writer.Ticket.ToString());
 
-    private static GuestHistory FromStored(StoredGuests? guests) =>
-        guests is null ? default : new(FromStored(guests.Newest), FromStored(guests.OfOtherNode), guests.Token);
+    private static GuestHistory FromStored(StoredGuests? guests) => guests is null
+        ? default
+        : new(FromStored(guests.Newest), FromStored(guests.OfOtherNode), guests.Token) { RevokedBelow = guests.RevokedBelow };
 
     private static WritingGuest? FromStored(StoredWriter? writer) =>
         writer is null ? null
@@ -261,7 +263,7 @@ internal sealed record StoredAnnouncement(
     long CacheLosses = 0, long LastUnrecoveredLoss = 0, StoredGuests? Guests = null, long ForcedTerm = 0,
     string? ReportedLife = null, long ReportedWrites = 0, Guid AcceptedDisk = default);
 
-internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token);
+internal sealed record StoredGuests(StoredWriter? Newest, StoredWriter? OfOtherNode, long Token, long RevokedBelow = 0);
 
 internal sealed record StoredWriter(string Node, string Ticket);
 

@@ -64,9 +64,6 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
     {
         RecordId = IdOf(known, record),
         RecordRevision = Math.Max(known.RecordRevision, record.Revision),
-        RevokedBelow = record.Revision <= known.RecordRevision
-            ? known.RevokedBelow
-            : record.Consumers.Select(c => c.Token).DefaultIfEmpty(record.Revision + 1).Min(),
         Fill = FillOf(known, record),
         AcceptedContent = known.IsAcceptedByUser ? known.AcceptedContent ?? record.Content : known.AcceptedContent,
     };

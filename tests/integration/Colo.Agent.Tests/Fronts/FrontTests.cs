@@ -86,6 +86,26 @@ public sealed class FrontTests(FrontNodes nodes) : IClassFixture<FrontNodes>
     }
 
     [Fact]
+    public async Task The_next_primary_refuses_a_revoked_consumer_although_a_restored_record_names_it()
+    {
+        string uid = await nodes.CreateAsync("b", "x");
+        VolumeConsumer revoked = nodes.Change(uid, r => r with { Consumers = [new("a", r.Revision + 1, ConsumerAccess.Exclusive)] })
+            .Consumers[0];
+        await (await nodes.OpenGrantedAsync("y", uid)).DisposeAsync();
+        long successor = nodes.Record(uid).Consumers[0].Token;
+
+        VolumeStatus secondary = (await nodes.Client("x").StatusAsync(new StatusRequest { Uid = uid })).Volumes.Single();
+        secondary.RecordRevision.ShouldBeGreaterThanOrEqualTo(successor, "the control plane must notice a restore");
+        nodes.Change(uid, r => r with { Consumers = [revoked] });
+        await nodes.FailOverAsync(uid);
+
+        Volumes.ConsumerGate gate = nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid);
+        Volumes.FrontTarget late = new(uid, "x", 2, revoked.Node, revoked.Token);
+        (await Should.ThrowAsync<IOException>(() => gate.OpenRemoteAsync(late, CancellationToken.None)))
+            .Message.ShouldContain("has a successor");
+    }
+
+    [Fact]
     public async Task A_late_write_of_a_former_connection_does_not_overwrite_the_resumed_front()
     {
         string uid = await nodes.CreateAsync("b", "a");
