@@ -13,7 +13,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     private string? address;
     private string? fault;
     private long lastHeartbeat = time.GetTimestamp();
-    private long lastMessage = time.GetTimestamp();
+    private long answersSince;
     private DateTimeOffset? lastSeen;
     private bool answers;
     private bool stopping;
@@ -49,8 +49,11 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
         lock (guard)
         {
             return answers
-                ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid)) { Front = fronts.GetValueOrDefault(uid) }
-                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping, UnreachableFor = time.GetElapsedTime(lastMessage) };
+                ? new(node, TimeSpan.Zero, lastSeen, status, volumes.GetValueOrDefault(uid))
+                {
+                    Front = fronts.GetValueOrDefault(uid), AnswersFor = time.GetElapsedTime(answersSince),
+                }
+                : new(node, Silence, lastSeen, status, null) { WasStopping = stopping };
         }
     }
 
@@ -106,7 +109,8 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
     {
         lock (guard)
         {
-            lastMessage = lastHeartbeat = time.GetTimestamp();
+            lastHeartbeat = time.GetTimestamp();
+            answersSince = answers ? answersSince : lastHeartbeat;
             lastSeen = time.GetUtcNow();
             answers = true;
             messageCount++;

@@ -16,8 +16,8 @@ public sealed record ObservedAgent(string Node, TimeSpan SilentFor, DateTimeOffs
 
     public bool WasStopping { get; init; }
 
-    /// <summary>Time since the agent's last message. Unlike <see cref="SilentFor"/>, a renewal of its Lease does not reset it.</summary>
-    public TimeSpan UnreachableFor { get; init; }
+    /// <summary>Time since the agent became reachable. Null if that is unknown.</summary>
+    public TimeSpan? AnswersFor { get; init; }
 
     /// <summary>Null if the agent is unreachable, or neither uses nor requests this volume.</summary>
     public FrontStatus? Front { get; init; }

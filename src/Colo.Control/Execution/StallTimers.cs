@@ -26,6 +26,7 @@ internal sealed class StallTimers(TimeProvider time)
 
     private (object? Subject, long Since) lost, held, attached, unfilled, unreachable, primaryUnreachable, consumerAway;
     private (long Token, long Since)? followAttempt;
+    private Dictionary<string, long> unusedSince = [];
     private bool hasTriedToFill;
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -55,6 +56,18 @@ internal sealed class StallTimers(TimeProvider time)
             ConsumerOnSecondary = Measure(ref consumerAway, isOnSecondary, (record?.Term, only)),
             SinceFollowAttempt = SinceFollowAttempt(only),
         };
+    }
+
+    /// <summary>Sets <see cref="ObservedFront.UnusedFor"/>. It begins with the pod's end, because the node may still be flushing.</summary>
+    public IReadOnlyList<ObservedFront> WithUnusedTimes(IReadOnlyList<ObservedFront> fronts, IReadOnlyDictionary<string, PodCheck> pods)
+    {
+        Dictionary<string, long> before = unusedSince;
+        unusedSince = fronts.Where(f => !f.Answers && pods.GetValueOrDefault(f.Node)?.HasPod == false)
+            .ToDictionary(f => f.Node, f => before.GetValueOrDefault(f.Node, time.GetTimestamp()), StringComparer.Ordinal);
+        return
+        [
+            .. fronts.Select(f => unusedSince.TryGetValue(f.Node, out long since) ? f with { UnusedFor = time.GetElapsedTime(since) } : f),
+        ];
     }
 
     /// <summary>The steps and retries of one switchover count as one attempt.</summary>

@@ -121,10 +121,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         return nodes.Length == 0
             ? []
             : [.. (await agents.LookAsync(uid, nodes, token))
-                .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0)
-                {
-                    UnreachableFor = a.UnreachableFor,
-                })];
+                .Select(a => new ObservedFront(a.Node, a.SilentFor, a.Front?.Access, a.Front?.Token ?? 0))];
     }
 
     /// <summary>True if the copy may be newer than the recorded primary, or if that primary reports no content.</summary>
@@ -189,7 +186,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
         ObservedReplica view = agent.Volume is null
             ? new ObservedReplica(agent.Node, TimeSpan.Zero) { MissingFor = MissingFor(agent.Node) }
-            : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume));
+            : ObservedReplica.Reported(agent.Node, agent.Volume, SinceCheckpoint(agent.Volume)) with { AnswersFor = agent.AnswersFor };
         string own = view.Pool is { Length: > 0 } made ? made : pool;
         PoolStatus? probed = agent.Status?.Pools.FirstOrDefault(p => p.Name == own);
         if (probed is not { Healthy: false } failing)

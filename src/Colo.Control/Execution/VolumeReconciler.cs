@@ -115,7 +115,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             DiskSizeBefore = request.Volume.Status?.Size,
             DeadNodeGrace = options.DeadNodeGrace,
             HighestRevision = observer.HighestRevision,
-            Fronts = seen.Fronts,
+            Fronts = observer.Timers.WithUnusedTimes(seen.Fronts, request.Pods),
             Pods = request.Pods,
             SourceVolume = request.SourceVolume,
             UnfinishedCopy = request.UnfinishedCopy,

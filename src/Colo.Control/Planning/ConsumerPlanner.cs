@@ -201,8 +201,7 @@ public static class ConsumerPlanner
     /// <summary>An agent that only renews its Lease cannot report a release. It keeps the volume while its node has a pod for it.</summary>
     private static bool IsLost(VolumeInput input, VolumeConsumer consumer, TimeSpan timeout) =>
         FrontOn(input, consumer.Node) is { Answers: false, SilentFor: var silent } front
-            ? silent >= timeout || (silent >= LostIfAbandoned && IsAbandoned(input, consumer.Node))
-                || (front.UnreachableFor >= timeout && HasPod(input, consumer.Node) == false)
+            ? silent >= timeout || front.UnusedFor >= timeout || (silent >= LostIfAbandoned && IsAbandoned(input, consumer.Node))
             : IsAbandoned(input, consumer.Node);
 
     private static bool IsAbandoned(VolumeInput input, string node) => input.Pods.GetValueOrDefault(node) is { IsAbandoned: true };

@@ -27,6 +27,9 @@ public sealed record FailoverDecision(
 /// </summary>
 public static class FailoverPolicy
 {
+    /// <summary>Time for a change of the leader, and for a guest to freeze.</summary>
+    private static readonly TimeSpan CheckpointMargin = TimeSpan.FromSeconds(30);
+
     /// <summary>Decides whether the secondary may automatically take over from a dead or faulted primary.</summary>
     /// <param name="survivor">The recorded secondary.</param>
     /// <param name="complete">The copy that a forced failover would promote. Used in the refusal message.</param>
@@ -35,6 +38,13 @@ public static class FailoverPolicy
         ReplicatedVolumeSpec spec, VolumeRecord record, ObservedReplica? survivor, ObservedReplica? complete = null, string command = "")
     {
         FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete, command);
+        if (may is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint } && HasOldCheckpoint(spec, survivor!))
+        {
+            return Refuse(
+                $"checkpoints had stopped, so the last one lacks the writes of {survivor!.UncheckpointedFor.TotalSeconds:0} s. "
+                + $"`{command} --recovery-point LatestWrite` keeps them, and `{command}` discards them", may.RecoveryPoint);
+        }
+
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
             ? may with { Verdict = FailoverVerdict.Refused, Reason = $"spec.failover.policy is Manual: run `{command}`" }
             : may;
@@ -46,6 +56,11 @@ public static class FailoverPolicy
         ObservedReplica? complete, FailoverRequest request, string command = "")
     {
         RecoveryPoint point = request.RecoveryPoint ?? DefaultPoint(spec, survivor);
+        if (request.ForceUid is null && Works(primary) && record.SecondaryState != SecondaryState.InSync)
+        {
+            return Refuse($"{primary.Node} serves, and no secondary is in sync. Wait for the resync", point);
+        }
+
         if (request.ForceUid is null)
         {
             return survivor is { MayMissWrites: true } && primary is { Serves: true, PoolFailingFor: null }
@@ -63,8 +78,8 @@ public static class FailoverPolicy
             return Refuse("a forced failover needs --accept-data-loss", point);
         }
 
-        // The command may come late, or a second time. A serving primary needs it only if it cannot resync the other copy.
-        if (primary is { Serves: true, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 })
+        // The command may come late, or a second time.
+        if (Works(primary))
         {
             return Refuse(
                 $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent first", point);
@@ -92,6 +107,18 @@ public static class FailoverPolicy
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
+
+    /// <summary>The primary acknowledges writes, and nothing in the two copies prevents a resync.</summary>
+    private static bool Works(ObservedReplica primary) => primary is
+    {
+        Serves: true, Suspended: false, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false,
+        ResyncObstacle.Length: 0,
+    };
+
+    /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>
+    private static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>
+        !survivor.IsFollowed && spec.EffectiveCheckpointInterval is { Ticks: > 0 } interval
+        && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin;
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

@@ -20,7 +20,7 @@ public readonly record struct PrimaryVerdict(PrimaryHealth Health, TimeSpan Rema
 
 /// <summary>
 /// Decides when to try a failover, from local timeouts and the secondary's connection state. The record decides who may write, so a wrong
-/// verdict causes a needless failover but no data loss.
+/// verdict causes a needless failover. That loses nothing, unless it goes to the last checkpoint.
 /// </summary>
 public static class FailureDetector
 {
@@ -76,7 +76,7 @@ public static class FailureDetector
             ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
-        : secondary is { Connected: true } && IsCutOff(input) && WaitingNode(input) is { } waiting
+        : (input.IsRecordConfirmed || secondary!.Connected) && IsCutOff(input) && WaitingNode(input, record) is { } waiting
             ? new(PrimaryHealth.Dead, default, $"the operator cannot reach {primary.Node}, and a guest or pod on {waiting} waits for it")
         : null;
 
@@ -85,10 +85,11 @@ public static class FailureDetector
         input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LatestWrite && input.Stalls.PrimaryUnreachable >= UnreachableTimeout
         && input.Stalls.PrimaryUnreachable >= input.Spec.Failover.HeartbeatTimeout.Value * TimeoutFactorWhileConnected;
 
-    /// <summary>A control plane that has never reached the primary grants nothing, so a request for a grant waits for it too.</summary>
-    private static string? WaitingNode(VolumeInput input) =>
+    /// <summary>A control plane that has never reached the primary changes no consumer, so a request or a release waits too.</summary>
+    private static string? WaitingNode(VolumeInput input, VolumeRecord record) =>
         input.Candidates?.FirstOrDefault(n => n.UnreachableVolumes.Contains(input.Uid))?.Name
-        ?? input.Fronts.FirstOrDefault(f => !input.IsRecordConfirmed && f is { Access: not null, Token: 0 })?.Node;
+        ?? input.Fronts.FirstOrDefault(f => f.Answers && !input.IsRecordConfirmed
+            && (record.ConsumerOn(f.Node) is { } grant ? !f.Uses(grant) : f is { Access: not null, Token: 0 }))?.Node;
 
     /// <param name="primary">The node that the record names.</param>
     /// <param name="survivor">The other node, or null.</param>
@@ -115,9 +116,12 @@ public static class FailureDetector
         }
 
         string silence = primary.StoppedGracefully ? $"{primary.Silence}, because its agent was stopped" : primary.Silence;
-        if (primary.SilentFor < needed)
+
+        // If neither node of a connected pair answered, the control plane was cut off. That time says nothing about the primary.
+        TimeSpan silentFor = stillConnected && survivor!.AnswersFor is { } back && back < primary.SilentFor ? back : primary.SilentFor;
+        if (silentFor < needed)
         {
-            return new(PrimaryHealth.Suspect, needed - primary.SilentFor,
+            return new(PrimaryHealth.Suspect, needed - silentFor,
                 stillConnected
                     ? $"{silence}, but is still connected to {survivor!.Node}"
                     : $"{silence}. It counts as lost after {needed.TotalSeconds:0.#} s");

@@ -10,8 +10,8 @@ public sealed record ObservedFront(string Node, TimeSpan SilentFor, ConsumerAcce
 {
     public bool Answers => SilentFor == TimeSpan.Zero;
 
-    /// <inheritdoc cref="ObservedAgent.UnreachableFor"/>
-    public TimeSpan UnreachableFor { get; init; }
+    /// <summary>Time for which the agent has been unreachable while its node had no pod. Renewals of its Lease do not reset it.</summary>
+    public TimeSpan UnusedFor { get; init; }
 
     /// <summary>A front reports its token only after it has read the grant from the record.</summary>
     internal bool Uses(VolumeConsumer grant) => Access == grant.Access && (Token == 0 || Token == grant.Token);

@@ -40,28 +40,30 @@ public static class VolumePlanner
         }
 
         // Such a node must not become the new secondary either, because that would replace its copy.
-        string[] nodes = [.. ignored.Select(n => n.Node)];
         VolumePlan plan = PlanFromReports(input with
         {
             Nodes = [.. input.Nodes.Except(ignored)],
-            Candidates = input.Candidates?.Select(n => nodes.Contains(n.Name) ? n with { HasIgnoredCopy = true } : n).ToArray(),
+            Candidates = input.Candidates?.Select(n => ignored.Any(i => i.Node == n.Name) ? n with { HasIgnoredCopy = true } : n).ToArray(),
         });
-        if (ignored.Where(n => ReportTrust.IsOfOtherRecord(n, input.KnownRecord!)).Select(n => n.Node).ToArray() is [_, ..] former)
+        ObservedReplica[] former = [.. ignored.Where(n => ReportTrust.IsOfOtherRecord(n, input.KnownRecord!))];
+        if (former.Length > 0)
         {
-            return plan with
+            plan = plan with
             {
-                Message = $"{plan.Message}. {string.Join(", ", former)} has a copy from before this volume was created again empty. "
-                    + $"It is kept. To use it, fill a new volume from {input.Uid}/disk.raw in that node's pool",
+                Message = $"{plan.Message}. {string.Join(", ", former.Select(n => n.Node))} has a copy from before this volume was created "
+                    + $"again empty. It is kept. To use it, fill a new volume from {input.Uid}/disk.raw in that node's pool",
             };
         }
 
+        ObservedReplica[] newer = [.. ignored.Except(former)];
+        string[] nodes = [.. newer.Select(n => n.Node)];
         string consent = ReportTrust.ConsentFor(input, input.TrustedNodes.Where(n => input.Replica(n) is not null).Union(nodes));
-        return plan.Consent is not null ? plan : plan with
+        return nodes.Length == 0 || plan.Consent is not null ? plan : plan with
         {
             Consent = consent,
             Message = $"{plan.Message}. {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
                 + ReportTrust.Advice(input, consent)
-                + (ignored.Any(n => ReportTrust.Contradicts(n, input.KnownRecord!)) ? "" : ". The copy is then set aside"),
+                + (newer.Any(n => ReportTrust.Contradicts(n, input.KnownRecord!)) ? "" : ". The copy is then set aside"),
         };
     }
 

@@ -2,6 +2,11 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
+    private const long NoWrite = long.MinValue;
+
+    private long firstWriteAt = NoWrite;
+    private long lastWriteAt;
+
     /// <summary>Serializes the writes of the epoch record by requests. Every other writer has drained the gate.</summary>
     private readonly SemaphoreSlim recording = new(1);
 
@@ -24,6 +29,10 @@ public sealed partial class SecondaryReplica
 
     /// <summary>The number that the primary gave the last checkpoint, or 0. A primary that was reopened continues from it.</summary>
     public long CheckpointSequence { get; set; }
+
+    /// <summary>The time from the first to the last write that a failover to the checkpoint would discard. A reopen resets it.</summary>
+    public TimeSpan UncheckpointedFor =>
+        Volatile.Read(ref firstWriteAt) is not NoWrite and var first ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt)) : default;
 
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 
@@ -166,8 +175,16 @@ public sealed partial class SecondaryReplica
         }
     }
 
+    private void NoteWriteAfterCheckpoint()
+    {
+        long now = time.GetTimestamp();
+        Volatile.Write(ref lastWriteAt, now);
+        Interlocked.CompareExchange(ref firstWriteAt, now, NoWrite);
+    }
+
     private void BeginEpoch(EpochRecord record, CheckpointBuffers? fresh)
     {
+        Volatile.Write(ref firstWriteAt, NoWrite);
         DropBuffers();
         (buffers, Epoch, HoldsCheckpoint) = (fresh, record.Epoch, record.HasBuffers);
         isResyncTarget = record.Phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;

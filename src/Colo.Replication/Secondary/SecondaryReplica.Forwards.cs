@@ -175,6 +175,10 @@ public sealed partial class SecondaryReplica
         {
             ForwardFailed(ReplicationError.SecondaryDisk, status, $"a forwarded write at {range} on the secondary disk: {status}");
         }
+        else if (HoldsCheckpoint)
+        {
+            NoteWriteAfterCheckpoint();
+        }
 
         gate.Exit();
         return status;

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Control.Tests.Planning;
 
@@ -29,10 +30,18 @@ public sealed class ConsumerTests
     [Fact]
     public void A_consumer_that_only_renews_its_Lease_loses_the_volume_when_its_pod_is_gone()
     {
-        VolumeInput input = Input([X], Silent("x", 1) with { UnreachableFor = ConsumerPlanner.LostOtherwise }, Asks("y"));
+        FakeTimeProvider time = new();
+        StallTimers timers = new(time);
+        VolumeInput running = Input([X], Silent("x", 1), Asks("y")), ended = With(running, "x", NoPod);
+        VolumeConsumer[]? NextAfterTimeout(VolumeInput input)
+        {
+            time.Advance(ConsumerPlanner.LostOtherwise);
+            return Next(input with { Fronts = timers.WithUnusedTimes(input.Fronts, input.Pods) });
+        }
 
-        Next(input).ShouldBeNull();
-        Next(With(input, "x", NoPod)).ShouldBe([new("y", 13, Exclusive)]);
+        NextAfterTimeout(running).ShouldBeNull();
+        NextAfterTimeout(ended).ShouldBeNull("the node may still be flushing");
+        NextAfterTimeout(ended).ShouldBe([new("y", 13, Exclusive)]);
     }
 
     [Fact]

@@ -37,6 +37,24 @@ public sealed class StallTests
         Written(input with { Stalls = stalls, Fronts = [new("node-c", TimeSpan.Zero, ConsumerAccess.Exclusive)] }).Term.ShouldBe(8);
     }
 
+    [Theory]
+    [InlineData(90, true)]
+    [InlineData(91, false)]
+    public void No_automatic_failover_returns_to_a_checkpoint_that_is_much_older_than_the_interval(int seconds, bool failsOver)
+    {
+        VolumeInput input = Given.Input(
+            Record, Given.Silent("node-a", 60), Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) });
+        ReplicatedVolumeSpec spec =
+            input.Spec with { Checkpoint = new(), Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+
+        VolumePlanner.Plan(input with { Spec = spec }).State.ShouldBe(failsOver ? VolumeState.TakingOver : VolumeState.PrimaryLost);
+    }
+
+    [Fact]
+    public void A_connected_pair_does_not_fail_over_because_the_secondary_is_reached_first_after_an_outage() =>
+        Given.Plan(Record, Given.Silent("node-a", 600), Given.Secondary() with { AnswersFor = TimeSpan.FromSeconds(1) })
+            .State.ShouldBe(VolumeState.PrimarySuspect);
+
     [Fact]
     public void A_secondary_that_lost_power_does_not_replace_a_complete_primary_that_only_waits()
     {
