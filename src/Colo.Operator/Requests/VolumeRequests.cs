@@ -202,11 +202,11 @@ public sealed record VolumeRequests
             throw new FormatException($"expected the current term (status.term), not '{parts[0]}'");
         }
 
-        // Without a time, the consent would not age while no operator runs, or in a backup.
+        // A failover can discard writes. Without a time, its request would not age while no operator runs, or in a backup.
         const string TimeKey = RequestAnnotation.Failover + RequestAnnotation.RequestedAt;
-        return !request.AcceptDataLoss || ParseTime(annotation(TimeKey)) - now <= VolumeIntent.RequestLifetime
+        return ParseTime(annotation(TimeKey)) - now <= VolumeIntent.RequestLifetime
             ? request
-            : throw new FormatException($"accept-data-loss needs the annotation {TimeKey} with the current time, which is {now:u}");
+            : throw new FormatException($"it needs the annotation {TimeKey} with the current time, {now:u}. Check the client's clock");
     }
 
     private static DateTimeOffset? ParseTime(string? text) =>

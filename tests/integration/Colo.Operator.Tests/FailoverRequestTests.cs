@@ -18,7 +18,7 @@ public sealed class FailoverRequestTests
 
     [Fact]
     public void A_forced_failover_is_accepted_for_a_volume_whose_record_is_lost() =>
-        Read("0,accept-data-loss=uid", TimeKey, Now).Failover.ShouldBe(new(0, ForceUid: "uid", AcceptDataLoss: true));
+        Read("0,accept-data-loss=uid").Failover.ShouldBe(new(0, ForceUid: "uid", AcceptDataLoss: true));
 
     [Theory]
     [InlineData("3,recovery-point=Yesterday", "LatestWrite or LastCheckpoint, not 'Yesterday'")]
@@ -36,8 +36,8 @@ public sealed class FailoverRequestTests
     [InlineData("", "needs the annotation")]
     [InlineData("2030-01-01T14:00:00Z", "needs the annotation")]
     [InlineData("2030-01-01T11:58:00Z", "expired")]
-    public void A_forced_failover_without_the_current_time_is_refused(string time, string reason) =>
-        ShouldBeRefused(Read("3,accept-data-loss=uid", TimeKey, time), reason);
+    public void A_failover_without_the_current_time_is_refused(string time, string reason) =>
+        ShouldBeRefused(Read("3", TimeKey, time), reason);
 
     private static void ShouldBeRefused(VolumeRequests requests, string reason)
     {
@@ -46,6 +46,9 @@ public sealed class FailoverRequestTests
     }
 
     private static VolumeRequests Read(string failover, string otherKey = "other", string otherValue = "") => VolumeRequests.Read(
-        new Dictionary<string, string>(StringComparer.Ordinal) { [RequestAnnotation.Failover] = failover, [otherKey] = otherValue },
+        new Dictionary<string, string>(StringComparer.Ordinal)
+        {
+            [RequestAnnotation.Failover] = failover, [TimeKey] = Now, [otherKey] = otherValue,
+        },
         new DateTimeOffset(2030, 1, 1, 12, 0, 0, TimeSpan.Zero), new Dictionary<RequestVerb, PendingRequest>());
 }

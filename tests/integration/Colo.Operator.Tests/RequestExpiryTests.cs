@@ -37,14 +37,14 @@ public sealed class RequestExpiryTests
     [Fact]
     public void Each_request_without_a_time_expires_a_minute_after_it_was_first_read()
     {
-        Dictionary<string, string> annotations = new(StringComparer.Ordinal) { [RequestAnnotation.Failover] = "3" };
-        VolumeRequests.Read(annotations, Made, taken).Failover.ShouldNotBeNull();
+        Dictionary<string, string> annotations = new(StringComparer.Ordinal) { [RequestAnnotation.Switchover] = "b" };
+        VolumeRequests.Read(annotations, Made, taken).SwitchOverTo.ShouldNotBeNull();
         annotations[RequestAnnotation.Resync] = "b";
         VolumeRequests.Read(annotations, Made.AddSeconds(30), taken).Unreadable.ShouldBeEmpty();
 
         VolumeRequests later = VolumeRequests.Read(annotations, Made.AddSeconds(61), taken);
 
-        later.Failover.ShouldBeNull();
+        later.SwitchOverTo.ShouldBeNull();
         later.Resync.ShouldBe("b");
     }
 

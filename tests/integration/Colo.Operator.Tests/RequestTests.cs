@@ -28,7 +28,7 @@ public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : 
 
         await Cluster.AnnotateAsync(VolumeName, "colo.dev/failover=often");
         await AnsweredAsync("failover", "Refused");
-        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={await Cluster.StatusAsync(VolumeName, "term")}");
+        await RequestFailoverAsync(await Cluster.StatusAsync(VolumeName, "term"));
         await AnsweredAsync("failover", "Fulfilled");
         (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(primary);
         await Cluster.PhaseAsync(VolumeName, "Protected");
@@ -56,11 +56,10 @@ public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : 
             "the operator sees the stale copy");
 
         string term = (await Cluster.StatusAsync(VolumeName, "term"))!;
-        await Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={term}");
+        await RequestFailoverAsync(term);
         await AnsweredAsync("failover", "Refused");
         string uid = (string)(await Cluster.VolumeAsync(VolumeName))["metadata"]!["uid"]!;
-        await Cluster.AnnotateAsync(
-            VolumeName, $"colo.dev/failover={term},accept-data-loss={uid}", $"colo.dev/failover.requested-at={DateTimeOffset.UtcNow:O}");
+        await RequestFailoverAsync($"{term},accept-data-loss={uid}");
         await AnsweredAsync("failover", "Fulfilled");
         (await Cluster.StatusAsync(VolumeName, "currentPrimary")).ShouldBe(secondary);
     }
@@ -73,6 +72,9 @@ public sealed class RequestTests(KubeApiServerFixture kube, KeptCluster kept) : 
         await Cluster.StatusIsAsync(VolumeName, "currentPrimary", secondary);
         await Cluster.PhaseAsync(VolumeName, "Protected");
     }
+
+    private Task RequestFailoverAsync(string? value) =>
+        Cluster.AnnotateAsync(VolumeName, $"colo.dev/failover={value}", $"colo.dev/failover.requested-at={DateTimeOffset.UtcNow:O}");
 
     private Task PatchAsync(string patch) =>
         Cluster.Admin.OutputAsync("patch", "replicatedvolume", "-n", Cluster.Namespace, VolumeName, "--type=merge", "-p", patch);
