@@ -17,8 +17,8 @@ public sealed record VolumeInput(
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>
-    /// Agents that have never answered this process, if the volume was Pending when it started. The object may come from a backup, and
-    /// they may hold its copies.
+    /// Agents that have never answered this process, if the volume had not served when it started. The object may come from a backup,
+    /// and they may hold its copies.
     /// </summary>
     public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
 

@@ -213,11 +213,9 @@ public static class VolumePlanner
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
-            if (input.UnheardNodes.Where(n => input.Facts(n) is not null).Min(StringComparer.Ordinal) is { } unheard)
+            if (UnheardNode(input) is { } unheard)
             {
-                string message = $"{unheard} has not answered since the operator started. If etcd was restored, it may hold this volume's "
-                    + "data. Bring it back. If the volume was never used, you can instead delete it, or its claim, and create it again";
-                return Unplaced(VolumeState.Unplaced, message, UnappliedSpec.NoPlacement);
+                return Unplaced(VolumeState.Unplaced, unheard, UnappliedSpec.NoPlacement);
             }
 
             // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
@@ -234,6 +232,13 @@ public static class VolumePlanner
         }
     }
 
+    /// <summary>Returns why the volume must not be created empty yet, or null.</summary>
+    private static string? UnheardNode(VolumeInput input) =>
+        input.UnheardNodes.Where(n => input.Facts(n) is not null).Min(StringComparer.Ordinal) is { } node
+            ? $"{node} has not answered since the operator started. If etcd was restored, it may hold this volume's data. Bring it back. "
+                + "If the volume was never used, you can instead delete it, or its claim, and create it again"
+            : null;
+
     /// <summary>A primary sets Initialized before it serves. Only then does the secondary get a replica.</summary>
     private static bool WasNeverServed(VolumeInput input, VolumeRecord record, ObservedReplica? secondary) =>
         input.Candidates is not null && record is { RecordId.Length: > 0, MayHoldData: false }
@@ -245,6 +250,11 @@ public static class VolumePlanner
     /// </summary>
     private static VolumePlan PlaceAgain(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
+        if (UnheardNode(input) is { } unheard)
+        {
+            return PrimaryLost(input, diagnosis) with { Message = unheard };
+        }
+
         string reason = $"{diagnosis.Verdict.Reason}. The volume holds no data yet";
         bool MayHaveReplica(NodeFacts node) => node.Name == record.Primary || input.Holders.Contains(node.Name);
         NodeFacts[] nodes = [.. input.Candidates!.Select(n => n.AgentAnswers && MayHaveReplica(n) ? n with { Excluded = true } : n)];

@@ -112,7 +112,7 @@ public sealed class ClusterWatch : IDisposable
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
         index.Apply(change);
-        if (change.New is { Value.Status.Term: 0 } pending && !volumes.All(v => v.Synced.IsCompleted))
+        if (change.New is { Value.Status.Initialized: not true } pending && !volumes.All(v => v.Synced.IsCompleted))
         {
             pendingAtStart[pending.Uid] = true;
         }

@@ -22,6 +22,22 @@ public sealed class SecondaryTests
     }
 
     [Fact]
+    public async Task The_secondary_measures_for_how_long_it_has_received_writes_since_its_checkpoint()
+    {
+        await using Pair pair = await RunningAsync();
+        TimeSpan step = TimeSpan.FromMilliseconds(100);
+        for (int i = 0; i < 3; i++)
+        {
+            await pair.Primary.WriteAsync(0, 4096, 0x22);
+            pair.Time.Advance(step);
+        }
+
+        pair.Secondary.UncheckpointedFor.ShouldBe(2 * step);
+        await pair.Primary.CheckpointAsync(One);
+        pair.Secondary.UncheckpointedFor.ShouldBe(TimeSpan.Zero);
+    }
+
+    [Fact]
     public async Task Zeroing_reads_no_holes_and_keeps_the_checkpoint()
     {
         const int MiB = 1 << 20;

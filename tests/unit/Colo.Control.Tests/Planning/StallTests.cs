@@ -185,6 +185,17 @@ public sealed class StallTests
         plan.Message.ShouldContain("node-c has a copy from before");
     }
 
+    [Fact]
+    public void A_record_that_says_that_the_volume_never_served_is_not_trusted_while_a_node_has_never_answered()
+    {
+        VolumeRecord first = Record with { Term = 1, Initialized = false, SecondaryState = SecondaryState.Syncing };
+        VolumeInput input =
+            Given.Input(first, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { Candidates = [new("node-a")] };
+
+        VolumePlanner.Plan(input).Message.ShouldContain("holds no data yet");
+        VolumePlanner.Plan(input with { UnheardNodes = ["node-a"] }).Message.ShouldContain("node-a has not answered since the operator");
+    }
+
     private static VolumeRecord Written(VolumeInput input) =>
         VolumePlanner.Plan(input).Actions.OfType<VolumeAction.ReplaceRecord>().ShouldHaveSingleItem().Next;
 }
