@@ -82,7 +82,7 @@ public static class FailoverPolicy
         if (Works(primary))
         {
             return Refuse(
-                $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent first", point);
+                $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent or its node first", point);
         }
 
         ObservedReplica? successor = complete ?? survivor;
@@ -108,12 +108,9 @@ public static class FailoverPolicy
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
 
-    /// <summary>The primary acknowledges writes, and nothing in the two copies prevents a resync.</summary>
+    /// <summary>The primary serves or only waits, and nothing in the two copies prevents a resync.</summary>
     private static bool Works(ObservedReplica primary) => primary is
-    {
-        Serves: true, Suspended: false, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false,
-        ResyncObstacle.Length: 0,
-    };
+        { Serves: true, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 };
 
     /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>
     private static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>

@@ -72,13 +72,16 @@ public static class FailureDetector
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
         : primary is { Answers: true, Term: > 0 } && primary.Term < record.Term && secondary?.IsPrimaryOf(record.Term) == true
             ? new(PrimaryHealth.Faulted, default, $"the copy of term {record.Term} is on {secondary.Node}. Were the disks swapped?")
-        : secondary is { MayMissWrites: true } || FailoverPolicy.Automatic(input.Spec, record, secondary).Verdict != FailoverVerdict.Allowed
-            ? null
+        : secondary is null or { MayMissWrites: true } || !CanTakeOver(input, record, secondary) ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
-        : (input.IsRecordConfirmed || secondary!.Connected) && IsCutOff(input) && WaitingNode(input, record) is { } waiting
+        : (input.IsRecordConfirmed || secondary.Connected) && IsCutOff(input) && WaitingNode(input, record) is { } waiting
             ? new(PrimaryHealth.Dead, default, $"the operator cannot reach {primary.Node}, and a guest or pod on {waiting} waits for it")
         : null;
+
+    /// <summary>An old checkpoint does not hide the stall, because the status must name the requests that end it.</summary>
+    private static bool CanTakeOver(VolumeInput input, VolumeRecord record, ObservedReplica secondary) =>
+        FailoverPolicy.Automatic(input.Spec, record, secondary with { UncheckpointedFor = default }).Verdict == FailoverVerdict.Allowed;
 
     /// <summary>Such a primary may still serve other guests, so its failover must not discard their writes.</summary>
     private static bool IsCutOff(VolumeInput input) =>

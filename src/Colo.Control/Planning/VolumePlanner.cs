@@ -427,7 +427,10 @@ public static class VolumePlanner
             : null;
 
     private static VolumePlan PreparePrimary(VolumeInput input, ObservedReplica primary) =>
-        Act(VolumeState.PrimaryUnprepared, $"{primary.Node} has not opened its replica", Open(input, primary, input.Record!.MayHoldData));
+        !input.Record!.MayHoldData && UnheardNode(input) is { } unheard
+            ? Wait(VolumeState.PrimaryUnprepared, unheard, IdleRecheck)
+            : Act(VolumeState.PrimaryUnprepared, $"{primary.Node} has not opened its replica",
+                Open(input, primary, input.Record.MayHoldData));
 
     private static VolumeAction.PreparePrimary Open(VolumeInput input, ObservedReplica primary, bool mustExist) =>
         new(primary.Node, input.Record!.Term, mustExist)

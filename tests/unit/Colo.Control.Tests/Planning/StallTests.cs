@@ -189,11 +189,15 @@ public sealed class StallTests
     public void A_record_that_says_that_the_volume_never_served_is_not_trusted_while_a_node_has_never_answered()
     {
         VolumeRecord first = Record with { Term = 1, Initialized = false, SecondaryState = SecondaryState.Syncing };
-        VolumeInput input =
-            Given.Input(first, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with { Candidates = [new("node-a")] };
+        VolumeInput input = Given.Input(first, Given.Silent("node-a", 60), Given.Silent("node-b", 60)) with
+        {
+            Candidates = [new("node-a"), new("node-b")],
+        };
 
         VolumePlanner.Plan(input).Message.ShouldContain("holds no data yet");
         VolumePlanner.Plan(input with { UnheardNodes = ["node-a"] }).Message.ShouldContain("node-a has not answered since the operator");
+        VolumePlanner.Plan(input with { Nodes = [Given.Empty("node-a"), input.Nodes[1]], UnheardNodes = ["node-b"] })
+            .Actions.ShouldBeEmpty();
     }
 
     private static VolumeRecord Written(VolumeInput input) =>
