@@ -21,7 +21,7 @@ internal static class FillPlanner
     public static VolumeFill? Recovered(VolumeInput input)
     {
         VolumeFill[] recorded = [.. new[] { input.NewestRecord?.Fill, input.Record?.Fill }.OfType<VolumeFill>()];
-        FillState[] reported = [.. input.Nodes.Where(n => ReportTrust.MayBeNamed(input, n.Node)).Select(n => n.Fill)];
+        FillState[] reported = [.. input.Nodes.Where(n => ReportTrust.MayBeNamed(input, n.Node)).Select(n => n.KnownFill)];
         return recorded.FirstOrDefault(f => f.State == FillState.Complete)
             ?? (reported.Contains(FillState.Complete) ? new() { State = FillState.Complete }
                 : recorded is [var latest, ..] ? latest.Restarted()

@@ -115,6 +115,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>A resync has begun on this secondary, and no complete content is left.</summary>
     public bool IsPartlyFilled => this is { Role: not Role.Primary, State: ReplicaState.Syncing, HoldsOlder: false, Content.Length: 0 };
 
+    /// <summary>A guest is admitted only after the fill. A secondary may learn of that guest before it reads the record.</summary>
+    public FillState KnownFill =>
+        Fill == FillState.Pending && RevokedBelow > 0 && !IsPartlyFilled && !HoldsOlder ? FillState.Complete : Fill;
+
     /// <summary>The generations that came before <see cref="Content"/>, newest first.</summary>
     public IReadOnlyList<string> FormerContents { get; init; } = [];
 

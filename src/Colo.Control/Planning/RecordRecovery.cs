@@ -122,6 +122,16 @@ internal static class RecordRecovery
             return RequireConsent(input, primary, secondary);
         }
 
+        if (primary.KnownFill == FillState.Pending
+            && replicas.FirstOrDefault(
+                r => r.KnownFill == FillState.Complete && ReportTrust.MayBeNamed(input, r.Node) && !Rebuild.Descends(primary, r))
+            is { } filled)
+        {
+            return Wait(input,
+                $"{reason}. The disk of {primary.Node} is not filled, but {filled.Node} has a copy that is. "
+                + $"`{input.ForcedFailoverCommand}` continues with that copy");
+        }
+
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
         SecondaryState state =
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
@@ -180,7 +190,7 @@ internal static class RecordRecovery
         bool isFilled = FillPlanner.Recovered(input) is { State: FillState.Complete };
         bool IsWanted(ObservedReplica replica) =>
             (input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node))
-            && !(isFilled && replica.Fill == FillState.Pending);
+            && !(isFilled && replica.KnownFill == FillState.Pending);
 
         ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && !r.IsPartlyFilled && IsWanted(r))];
         usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsNewerThan(r)))];

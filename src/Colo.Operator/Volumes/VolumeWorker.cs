@@ -104,7 +104,8 @@ internal sealed class VolumeWorker(
         // 5. Execute. The guest thaws before the slot is released, because thawing may take long.
         await using IAsyncDisposable? frozenGuest = await quiesce.FreezeIfNeededAsync(session.Volume, plan, token);
         session.IsChangingPrimary = plan.State is VolumeState.SwitchingOver or VolumeState.TakingOver or VolumeState.Promoting
-            || (session.IsChangingPrimary && (plan.Actions.Count > 0 || plan.State is VolumeState.PrimaryWaiting or VolumeState.LinkBroken));
+            || (session.IsChangingPrimary
+                && (plan.Actions.Count > 0 || plan.State is VolumeState.PrimaryWaiting or VolumeState.LinkBroken));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
         if (plan.GrowsToBytes is not null && !outcome.Worked)
         {

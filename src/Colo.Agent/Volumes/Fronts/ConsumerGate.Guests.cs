@@ -150,6 +150,17 @@ internal sealed partial class ConsumerGate
             throw new IOException(refusal);
         }
 
+        Task<bool> stored;
+        lock (guard)
+        {
+            stored = StoreRevocationsLocked();
+        }
+
+        if (!await stored.WaitAsync(token))
+        {
+            throw new IOException("it no longer serves the volume");
+        }
+
         if (target.Purpose != GuestPurpose.Resume)
         {
             return CurrentCache();

@@ -236,7 +236,13 @@ internal sealed partial class ConsumerGate
     /// <summary>Both copies store which tokens have a successor, so that a restored record cannot admit them again.</summary>
     private Task<bool> StoreRevocationsLocked()
     {
-        long lowest = Known?.Consumers.Select(c => c.Token).DefaultIfEmpty().Min() ?? 0;
+        // The first guest after a fill stores the revision too, so that a restored record cannot start that fill again.
+        long lowest = Known switch
+        {
+            { Consumers: [_, ..] consumers } => consumers.Min(c => c.Token),
+            { Fill.State: FillState.Complete } filled when history.RevokedBelow == 0 => filled.Revision,
+            _ => 0,
+        };
         if (lowest > history.RevokedBelow)
         {
             GuestHistory next = history = history with { RevokedBelow = lowest };

@@ -46,6 +46,23 @@ public sealed class FillPlannerTests
     }
 
     [Fact]
+    public void A_rebuilt_record_does_not_call_a_disk_filled_because_a_copy_of_another_branch_is()
+    {
+        ObservedReplica unfilled = Given.Primary() with { Fill = FillState.Pending, Content = "blank", Connected = false };
+        ObservedReplica filled = Given.Secondary() with { Fill = FillState.Complete, Content = "used", Connected = false };
+
+        VolumePlan plan = Given.Plan(null, unfilled, filled, Spec);
+
+        plan.Actions.ShouldBeEmpty();
+        plan.Message.ShouldContain("node-b has a copy that is");
+    }
+
+    [Fact]
+    public void A_copy_that_has_stored_a_guest_is_never_filled_again() =>
+        FillPlanner.Recovered(Given.Input(null, Given.Silent("node-a", 60), Secondary with { Fill = FillState.Pending, RevokedBelow = 9 }))
+            .ShouldNotBeNull().State.ShouldBe(FillState.Complete);
+
+    [Fact]
     public async Task An_older_agent_gets_no_replica_of_a_volume_that_is_not_filled()
     {
         ObservedAgent older = new("node-a", TimeSpan.Zero, null, new NodeStatus(), null);
