@@ -12,6 +12,9 @@ internal static class RecordRecovery
     /// <summary>A former leader that wakes up exits within this time. It may not know of a failover to the secondary.</summary>
     private static readonly TimeSpan FormerLeaderTimeout = TimeSpan.FromSeconds(30);
 
+    /// <summary>A primary that has just started reads the record within this time, if it can reach it.</summary>
+    private static readonly TimeSpan ConfirmTimeout = TimeSpan.FromSeconds(10);
+
     /// <summary>
     /// A forced rebuild skips this many terms, because unreachable nodes may have begun some that no other node has seen. It is a margin.
     /// Only the lost record and those nodes counted the terms, so no exact bound is known.
@@ -122,6 +125,11 @@ internal static class RecordRecovery
             return RequireConsent(input, primary, secondary);
         }
 
+        if (secondary is null && IsAboutToConfirm(input, primary))
+        {
+            return Wait(input, $"{reason}. {primary.Node} is reading it, and will then report whether its secondary was in sync");
+        }
+
         if (primary.KnownFill == FillState.Pending
             && replicas.FirstOrDefault(
                 r => r.KnownFill == FillState.Complete && ReportTrust.MayBeNamed(input, r.Node) && !Rebuild.Descends(primary, r))
@@ -137,6 +145,11 @@ internal static class RecordRecovery
             secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
         return Write(input, Rebuilt(input, primary, term, other, state) with { Content = ContentFor(input, primary, secondary) }, reason);
     }
+
+    /// <summary>It was restored together with the record. A rebuild before its next report would call the newer copy Stale.</summary>
+    private static bool IsAboutToConfirm(VolumeInput input, ObservedReplica primary) =>
+        primary.State == ReplicaState.WaitingArbiter && input.Record is { SecondaryState: SecondaryState.InSync } record
+        && record.Primary == primary.Node && record.Revision >= primary.RecordRevision && input.Stalls.RecordLost < ConfirmTimeout;
 
     private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
         record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } newest && newest.RecordId != record.RecordId
