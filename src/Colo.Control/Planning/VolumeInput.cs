@@ -17,8 +17,8 @@ public sealed record VolumeInput(
     public IReadOnlyCollection<string> Holders { get; init; } = [];
 
     /// <summary>
-    /// Agents that have never answered this process, if the volume had not served when it started. The object may come from a backup,
-    /// and they may hold its copies.
+    /// Unreachable agents that may hold copies, although the object says that the volume has never served. It may come from a backup.
+    /// Empty for a volume that this process has seen unused since its creation.
     /// </summary>
     public IReadOnlyCollection<string> UnheardNodes { get; init; } = [];
 

@@ -235,7 +235,7 @@ public static class VolumePlanner
     /// <summary>Returns why the volume must not be created empty yet, or null.</summary>
     private static string? UnheardNode(VolumeInput input) =>
         input.UnheardNodes.Where(n => input.Facts(n) is not null).Min(StringComparer.Ordinal) is { } node
-            ? $"{node} has not answered since the operator started. If etcd was restored, it may hold this volume's data. Bring it back. "
+            ? $"{node} does not answer. If etcd was restored, it may hold this volume's data. Bring it back. "
                 + "If the volume was never used, you can instead delete it, or its claim, and create it again"
             : null;
 

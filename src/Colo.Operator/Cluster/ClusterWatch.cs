@@ -25,7 +25,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
-    private readonly ConcurrentDictionary<string, bool> pendingAtStart = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, Doubt> doubts = new(StringComparer.Ordinal);
     private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
@@ -57,6 +57,18 @@ public sealed class ClusterWatch : IDisposable
         watcher.Changed += OnAgent;
     }
 
+    /// <summary>Why a volume may hold data, although its status says that it has never served.</summary>
+    private enum Doubt
+    {
+        None,
+
+        /// <summary>It may come from a backup that was restored before this process started.</summary>
+        FoundAtStart,
+
+        /// <summary>This process has seen it serve, perhaps as a standby.</summary>
+        HasServed,
+    }
+
     public event Action<UnreadableObject>? Unreadable;
 
     public event Action<ResourceChange<ReplicatedVolume>>? VolumeChanged;
@@ -86,8 +98,12 @@ public sealed class ClusterWatch : IDisposable
         .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
 
     /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
-    public IReadOnlyCollection<string> UnheardNodesFor(string uid) =>
-        pendingAtStart.ContainsKey(uid) ? [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)] : [];
+    public IReadOnlyCollection<string> UnheardNodesFor(string uid) => doubts.GetValueOrDefault(uid) switch
+    {
+        Doubt.FoundAtStart => [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)],
+        Doubt.HasServed => [.. watcher.Nodes.Where(n => !watcher.Describe(n).Answers)],
+        _ => [],
+    };
 
     /// <summary>Stops when any watch stops, because the cached state would otherwise stay outdated.</summary>
     public Task RunAsync(CancellationToken token) =>
@@ -112,13 +128,25 @@ public sealed class ClusterWatch : IDisposable
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
         index.Apply(change);
-        if (change.New is { Value.Status.Initialized: not true } pending && !volumes.All(v => v.Synced.IsCompleted))
-        {
-            pendingAtStart[pending.Uid] = true;
-        }
-
+        NoteDoubt(change);
         queue.Add(change.Key);
         VolumeChanged?.Invoke(change);
+    }
+
+    private void NoteDoubt(ResourceChange<ReplicatedVolume> change)
+    {
+        if (change.New is not { Value.Status: null or { Initialized: not true } } unused)
+        {
+            doubts.TryRemove((change.New ?? change.Old)!.Uid, out _);
+        }
+        else if (change.Old is { Value.Status.Initialized: true } served && served.Uid == unused.Uid)
+        {
+            doubts[unused.Uid] = Doubt.HasServed;
+        }
+        else if (unused.Value.Status is not null && !volumes.All(v => v.Synced.IsCompleted))
+        {
+            doubts.TryAdd(unused.Uid, Doubt.FoundAtStart);
+        }
     }
 
     private void OnLease(ResourceChange<V1Lease> change)

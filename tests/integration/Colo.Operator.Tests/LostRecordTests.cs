@@ -61,7 +61,7 @@ public sealed class LostRecordTests(KubeApiServerFixture kube) : ClusterTest(kub
         await HostOperatorAsync();
 
         await Eventually.TrueAsync(
-            async () => (await Cluster.StatusAsync("v", "message"))?.Contains($"{away.Node} has not answered", StringComparison.Ordinal)
+            async () => (await Cluster.StatusAsync("v", "message"))?.Contains($"{away.Node} does not answer. If", StringComparison.Ordinal)
                 == true,
             "the status names the node");
         away.Launch();

@@ -195,7 +195,7 @@ public sealed class StallTests
         };
 
         VolumePlanner.Plan(input).Message.ShouldContain("holds no data yet");
-        VolumePlanner.Plan(input with { UnheardNodes = ["node-a"] }).Message.ShouldContain("node-a has not answered since the operator");
+        VolumePlanner.Plan(input with { UnheardNodes = ["node-a"] }).Message.ShouldContain("node-a does not answer. If etcd");
         VolumePlanner.Plan(input with { Nodes = [Given.Empty("node-a"), input.Nodes[1]], UnheardNodes = ["node-b"] })
             .Actions.ShouldBeEmpty();
     }
