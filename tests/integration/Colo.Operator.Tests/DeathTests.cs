@@ -74,6 +74,31 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
+    public async Task A_standby_that_outlives_a_restore_does_not_create_a_used_volume_again()
+    {
+        await HostNodesAsync("x", "y");
+        AgentUnderTest[] holders = [await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b")];
+        OperatorProcess first = StartCandidate("first");
+        await LeaderIsAsync("first");
+        await ProtectedVolumeAsync($"size: 16Mi, placement: {{primaryNode: {holders[0].Node}, secondaryNode: {holders[1].Node}}}");
+        OperatorProcess second = StartCandidate("second");
+        await Eventually.TrueAsync(async () => await ReadyAsync(second), "a standby is ready");
+
+        await second.SignalAsync("STOP");
+        await first.KillAsync();
+        await Task.WhenAll(holders.Select(agent => agent.KillAsync()));
+        string[] patch = ["patch", "replicatedvolume", "-n", Cluster.Namespace, "v", "--type=merge", "-p"];
+        await Cluster.Admin.OutputAsync([.. patch, """{"metadata":{"finalizers":null}}"""]);
+        await Cluster.Admin.OutputAsync(
+            [.. patch, """{"status":{"initialized":false,"secondaryState":"Syncing"}}""", "--subresource=status"]);
+        await second.SignalAsync("CONT");
+
+        await Eventually.TrueAsync(
+            async () => (await Cluster.StatusAsync("v", "message"))!.Contains("If etcd was restored", StringComparison.Ordinal),
+            "the status names the wait");
+    }
+
+    [Fact]
     public async Task A_standby_takes_over_from_a_killed_leader_and_from_one_that_ends_in_order()
     {
         await HostNodesAsync("a", "b");

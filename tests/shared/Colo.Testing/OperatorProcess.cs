@@ -38,10 +38,11 @@ public sealed class OperatorProcess : IAsyncDisposable
     /// <summary>Sends SIGTERM and waits for the exit.</summary>
     public async Task TerminateAsync()
     {
-        (await Tool.RunAsync("/bin/kill", "-TERM", process.Pid.ToString(System.Globalization.CultureInfo.InvariantCulture)))
-            .EnsureSuccess();
+        await SignalAsync("TERM");
         await process.WaitAsync();
     }
+
+    public async Task SignalAsync(string signal) => (await Tool.RunAsync("/bin/kill", "-" + signal, $"{Pid}")).EnsureSuccess();
 
     public async Task<string> GetAsync(string path)
     {
