@@ -40,9 +40,11 @@ public static class FailoverPolicy
         FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete, command);
         if (may is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint } && HasOldCheckpoint(spec, survivor!))
         {
+            string lack = survivor!.UncheckpointedFor is { } span
+                ? $"checkpoints had stopped, so the last one lacks the writes of {span.TotalSeconds:0} s"
+                : $"{survivor.Node} was reopened, so it does not know how old the writes since its checkpoint are";
             return Refuse(
-                $"checkpoints had stopped, so the last one lacks the writes of {survivor!.UncheckpointedFor.TotalSeconds:0} s. "
-                + $"`{command} --recovery-point LatestWrite` keeps them, and `{command}` discards them", may.RecoveryPoint);
+                $"{lack}. `{command} --recovery-point LatestWrite` keeps them, and `{command}` discards them", may.RecoveryPoint);
         }
 
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
@@ -113,9 +115,9 @@ public static class FailoverPolicy
         { Serves: true, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 };
 
     /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>
-    private static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>
+    internal static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>
         !survivor.IsFollowed && spec.EffectiveCheckpointInterval is { Ticks: > 0 } interval
-        && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin;
+        && (survivor.UncheckpointedFor ?? TimeSpan.MaxValue) > (2 * interval) + CheckpointMargin;
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

@@ -82,7 +82,12 @@ public static class VolumePlanner
         VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record);
         (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) =
             (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
-        bool hasLostCheckpoint = state == VolumeState.Promoting && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint)
+
+        // Until the promotion, a former primary that cannot read the record keeps acknowledging writes that both copies have.
+        bool hasOldCheckpoint = primary.UncheckpointedFor is not null && FailoverPolicy.HasOldCheckpoint(input.Spec, primary)
+            && input.Intent.Failover?.OfTerm != record.Term - 1;
+        bool hasLostCheckpoint = state == VolumeState.Promoting
+            && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint)
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
 
         // The former primary is recorded as Stale only because it is newer than the checkpoint. It has every acknowledged write.
@@ -107,7 +112,7 @@ public static class VolumePlanner
                 new VolumeAction.ReplaceRecord(record, record with { Term = record.Term + 1 }, "failover to the latest write")),
             VolumeState.Promoting when hasLostCheckpoint => Wait(
                 state,
-                $"{primary.Node} no longer holds its last checkpoint. "
+                $"{primary.Node} {(hasOldCheckpoint ? "has received writes long after" : "no longer holds")} its last checkpoint. "
                 + $"`{input.FailoverCommand} --recovery-point LatestWrite` "
                 + (hasBetterCopy ? $"returns to {secondary!.Node}, which has every acknowledged write"
                     : primary.MayMissWrites ? $"serves its disk, which may lack unflushed writes. First bring {record.Secondary} back"

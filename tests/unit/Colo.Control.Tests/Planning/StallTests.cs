@@ -9,6 +9,9 @@ public sealed class StallTests
     private static readonly VolumeRecord Record = Given.Record() with { RecordId = "r1", Initialized = true, Revision = 12 };
     private static readonly VolumeRecord Stale = Record with { SecondaryState = SecondaryState.Stale };
     private static readonly ObservedReplica Degraded = Given.Primary(stage: ReplicaState.Degraded) with { Connected = false };
+    private static readonly ReplicatedVolumeSpec RollsBack =
+        Given.Spec() with { Checkpoint = new(), Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+
     private static readonly VolumeIntent Forced = new() { Failover = new(7, ForceUid: Given.Uid, AcceptDataLoss: true) };
 
     [Fact]
@@ -31,8 +34,7 @@ public sealed class StallTests
         VolumePlanner.Plan(input with { Candidates = nodes }).Actions.ShouldBeEmpty();
         ReplicatedVolumeSpec patient = input.Spec with { Failover = new() { HeartbeatTimeout = new(Long) } };
         VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = patient }).Actions.ShouldBeEmpty();
-        ReplicatedVolumeSpec rollsBack = input.Spec with { Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
-        VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = rollsBack }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Stalls = stalls, Candidates = nodes, Spec = RollsBack }).Actions.ShouldBeEmpty();
         Written(input with { Stalls = stalls, Candidates = nodes }).Primary.ShouldBe("node-b");
         Written(input with { Stalls = stalls, Fronts = [new("node-c", TimeSpan.Zero, ConsumerAccess.Exclusive)] }).Term.ShouldBe(8);
     }
@@ -40,14 +42,25 @@ public sealed class StallTests
     [Theory]
     [InlineData(90, true)]
     [InlineData(91, false)]
-    public void No_automatic_failover_returns_to_a_checkpoint_that_is_much_older_than_the_interval(int seconds, bool failsOver)
+    [InlineData(null, false)]
+    public void No_automatic_failover_returns_to_a_checkpoint_that_may_be_much_older_than_the_interval(int? seconds, bool failsOver)
     {
-        VolumeInput input = Given.Input(
-            Record, Given.Silent("node-a", 60), Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) });
-        ReplicatedVolumeSpec spec =
-            input.Spec with { Checkpoint = new(), Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint } };
+        ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = seconds * TimeSpan.FromSeconds(1) };
 
-        VolumePlanner.Plan(input with { Spec = spec }).State.ShouldBe(failsOver ? VolumeState.TakingOver : VolumeState.PrimaryLost);
+        Given.Plan(Record, Given.Silent("node-a", 60), secondary, RollsBack)
+            .State.ShouldBe(failsOver ? VolumeState.TakingOver : VolumeState.PrimaryLost);
+    }
+
+    [Fact]
+    public void A_delayed_promotion_discards_the_writes_of_that_delay_only_on_request()
+    {
+        VolumeRecord changed = Record.TakenOver("node-b", SecondaryState.Stale);
+        VolumeInput input =
+            Given.Input(changed, Given.Silent("node-a", 60), Given.Secondary() with { UncheckpointedFor = Long }, RollsBack);
+
+        VolumePlanner.Plan(input).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Intent = new() { Failover = new(7) } }).Actions.OfType<VolumeAction.Promote>().ShouldNotBeEmpty();
+        Written(input with { Intent = new() { Failover = new(8, RecoveryPoint.LatestWrite) } }).Term.ShouldBe(9);
     }
 
     [Fact]
