@@ -54,6 +54,12 @@ public sealed partial class SecondaryReplica
             older.End($"a guest with fencing token {guests.Token} uses the volume");
         }
 
+        if (guests.RevokedBelow > (lineage?.Record.Guests.RevokedBelow ?? 0))
+        {
+            // The pod may be gone again before the next check of the record.
+            Follower?.End("a pod uses the volume");
+        }
+
         return lineage?.AddGuestsAsync(guests) ?? ValueTask.CompletedTask;
     }
 

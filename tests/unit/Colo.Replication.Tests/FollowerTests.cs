@@ -96,6 +96,7 @@ public sealed class FollowerTests
     [InlineData("leaves", "it has left")]
     [InlineData("primary connects", "connected again")]
     [InlineData("resync", "started again")]
+    [InlineData("pod", "a pod uses")]
     [InlineData("newer guest", "token 3 uses the volume")]
     [InlineData("promotion", "stopped without it")]
     public async Task Following_ends_for_good(string cause, string reason)
@@ -109,6 +110,7 @@ public sealed class FollowerTests
             "leaves" => Task.Run(() => follower.Leave("it has left")),
             "primary connects" => Task.Run(secondary.PrimaryConnected),
             "resync" => secondary.StartAsync(One, filling: true).AsTask(),
+            "pod" => secondary.AddGuestsAsync(new() { RevokedBelow = 7 }).AsTask(),
             "newer guest" => secondary.AddGuestsAsync(new(null, null, Token: 3)).AsTask(),
             _ => secondary.StopAsync(One.Next(), failover: true, RecoveryPoint.LatestWrite).AsTask(),
         });
