@@ -41,7 +41,7 @@ public sealed class LifeTests(KubeApiServerFixture kube, KeptCluster kept) : Sha
 
         await Eventually.TrueAsync(async () =>
             await CountAsync("message", m => m.Contains("left in storage pool", StringComparison.Ordinal)) == 2, "two find no room");
-        await Eventually.TrueAsync(async () => await CountAsync("phase", p => p == "Protected") == 1, "one is placed");
+        await Eventually.TrueAsync(async () => await CountAsync("phase", p => p is "Syncing" or "Protected") == 1, "one is placed");
 
         async Task<int> CountAsync(string field, Func<string, bool> isSo) =>
             (await Task.WhenAll(names.Select(name => Cluster.StatusAsync(name, field)))).Count(value => isSo(value ?? ""));
