@@ -40,11 +40,9 @@ public static class FailoverPolicy
         FailoverDecision may = Eligible(record, survivor, DefaultPoint(spec, survivor), complete, command);
         if (may is { Verdict: FailoverVerdict.Allowed, RecoveryPoint: RecoveryPoint.LastCheckpoint } && HasOldCheckpoint(spec, survivor!))
         {
-            string lack = survivor!.UncheckpointedFor is { } span
-                ? $"checkpoints had stopped, so the last one lacks the writes of {span.TotalSeconds:0} s"
-                : $"{survivor.Node} was reopened, so it does not know how old the writes since its checkpoint are";
             return Refuse(
-                $"{lack}. `{command} --recovery-point LatestWrite` keeps them, and `{command}` discards them", may.RecoveryPoint);
+                $"checkpoints had stopped, so the last one lacks the writes of {survivor!.UncheckpointedFor.TotalSeconds:0} s. "
+                + $"`{command} --recovery-point LatestWrite` keeps them, and `{command}` discards them", may.RecoveryPoint);
         }
 
         return may.Verdict == FailoverVerdict.Allowed && spec.Failover.Policy == FailoverMode.Manual
@@ -117,7 +115,7 @@ public static class FailoverPolicy
     /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>
     internal static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>
         !survivor.IsFollowed && spec.EffectiveCheckpointInterval is { Ticks: > 0 } interval
-        && (survivor.UncheckpointedFor ?? TimeSpan.MaxValue) > (2 * interval) + CheckpointMargin;
+        && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin;
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

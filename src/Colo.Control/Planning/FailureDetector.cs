@@ -81,8 +81,7 @@ public static class FailureDetector
 
     /// <summary>An old checkpoint does not hide the stall, because the status must name the requests that end it.</summary>
     private static bool CanTakeOver(VolumeInput input, VolumeRecord record, ObservedReplica secondary) =>
-        FailoverPolicy.Automatic(input.Spec, record, secondary with { UncheckpointedFor = TimeSpan.Zero }).Verdict
-            == FailoverVerdict.Allowed;
+        FailoverPolicy.Automatic(input.Spec, record, secondary with { UncheckpointedFor = default }).Verdict == FailoverVerdict.Allowed;
 
     /// <summary>Such a primary may still serve other guests, so its failover must not discard their writes.</summary>
     private static bool IsCutOff(VolumeInput input) =>

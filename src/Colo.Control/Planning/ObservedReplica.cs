@@ -49,8 +49,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: the connection has not timed out yet, but the primary's machine no longer answers on it.</summary>
     public bool IsPrimarySilent { get; init; }
 
-    /// <summary>The time from the first to the last write that a failover to the checkpoint would discard. Null: unknown.</summary>
-    public TimeSpan? UncheckpointedFor { get; init; } = TimeSpan.Zero;
+    /// <summary>The time from the first to the last write that a failover to this secondary's checkpoint would discard.</summary>
+    public TimeSpan UncheckpointedFor { get; init; }
 
     /// <inheritdoc cref="ObservedAgent.AnswersFor"/>
     public TimeSpan? AnswersFor { get; init; }
@@ -196,7 +196,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
             : Choice.Known(status.SecondaryState, SecondaryState.None),
         Connected = status.Connected,
         IsPrimarySilent = status.PrimarySilent,
-        UncheckpointedFor = status.UncheckpointedSeconds < 0 ? null : TimeSpan.FromSeconds(status.UncheckpointedSeconds),
+        UncheckpointedFor = TimeSpan.FromSeconds(status.UncheckpointedSeconds),
         PeerNode = status.Peer?.Node is { Length: > 0 } peer ? peer : null,
         ReplicationAddress = (status.Role == Role.Primary ? status.Peer?.ReplicationAddress : status.Endpoints?.Replication) ?? "",
         Suspended = status.Suspended,

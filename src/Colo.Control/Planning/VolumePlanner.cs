@@ -84,8 +84,7 @@ public static class VolumePlanner
             (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
 
         // Until the promotion, a former primary that cannot read the record keeps acknowledging writes that both copies have.
-        bool hasOldCheckpoint = primary.UncheckpointedFor is not null && FailoverPolicy.HasOldCheckpoint(input.Spec, primary)
-            && input.Intent.Failover?.OfTerm != record.Term - 1;
+        bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, primary) && input.Intent.Failover?.OfTerm != record.Term - 1;
         bool hasLostCheckpoint = state == VolumeState.Promoting
             && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint)
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;

@@ -6,7 +6,6 @@ public sealed partial class SecondaryReplica
 
     private long firstWriteAt = NoWrite;
     private long lastWriteAt;
-    private volatile bool hasWritesOfUnknownAge;
 
     /// <summary>Serializes the writes of the epoch record by requests. Every other writer has drained the gate.</summary>
     private readonly SemaphoreSlim recording = new(1);
@@ -31,14 +30,9 @@ public sealed partial class SecondaryReplica
     /// <summary>The number that the primary gave the last checkpoint, or 0. A primary that was reopened continues from it.</summary>
     public long CheckpointSequence { get; set; }
 
-    /// <summary>
-    /// The time from the first to the last write that a failover to the checkpoint would discard. Null if it is unknown, because the
-    /// buffers had such writes when they were opened.
-    /// </summary>
-    public TimeSpan? UncheckpointedFor =>
-        hasWritesOfUnknownAge ? null
-        : Volatile.Read(ref firstWriteAt) is not NoWrite and var first ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt))
-        : TimeSpan.Zero;
+    /// <summary>The time from the first to the last write that a failover to the checkpoint would discard. A reopen resets it.</summary>
+    public TimeSpan UncheckpointedFor =>
+        Volatile.Read(ref firstWriteAt) is not NoWrite and var first ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt)) : default;
 
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 
@@ -191,7 +185,6 @@ public sealed partial class SecondaryReplica
     private void BeginEpoch(EpochRecord record, CheckpointBuffers? fresh)
     {
         Volatile.Write(ref firstWriteAt, NoWrite);
-        hasWritesOfUnknownAge = false;
         DropBuffers();
         (buffers, Epoch, HoldsCheckpoint) = (fresh, record.Epoch, record.HasBuffers);
         isResyncTarget = record.Phase is EpochPhase.Filling or EpochPhase.FillingOverOlder;

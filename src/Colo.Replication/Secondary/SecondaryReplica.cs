@@ -170,7 +170,6 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         {
             case EpochPhase.Replicating or EpochPhase.FillingOverOlder when adopted is not null:
                 BeginEpoch(record, adopted);
-                hasWritesOfUnknownAge = adopted.Copied.CountSet > 0;
                 Enter(ReplicationState.Running);
                 break;
             case EpochPhase.Replicating or EpochPhase.Viewless:

@@ -341,7 +341,6 @@ public sealed class SecondaryTests
         await using SecondaryReplica again = await pair.OpenSecondaryAsync(pair.Epochs.Reopen());
         again.State.ShouldBe(ReplicationState.Running);
         again.Epoch.ShouldBe(1);
-        again.UncheckpointedFor.ShouldBeNull("the time of the writes was not stored");
         await again.SecondaryVmDisk.ShouldHoldAsync(0, 4096, 0x01);
         await again.SecondaryVmDisk.ShouldHoldAsync(4096, 8192, 0x33);
         await again.OpenTarget(One).WriteAsync(0, 4096, 0x44);

@@ -254,7 +254,7 @@ public sealed class SecondaryRole
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;
         status.ReadOnlyVmDisk = replica.IsVmDiskReadOnly;
         status.HoldsCheckpoint = replica.HoldsCheckpoint;
-        status.UncheckpointedSeconds = (int?)replica.UncheckpointedFor?.TotalSeconds ?? -1;
+        status.UncheckpointedSeconds = (int)replica.UncheckpointedFor.TotalSeconds;
         status.FollowerToken = replica.Follower?.Token ?? 0;
         status.Epoch = replica.Epoch;
         status.CheckpointSequence = observer.Checkpoints;

@@ -42,10 +42,9 @@ public sealed class StallTests
     [Theory]
     [InlineData(90, true)]
     [InlineData(91, false)]
-    [InlineData(null, false)]
-    public void No_automatic_failover_returns_to_a_checkpoint_that_may_be_much_older_than_the_interval(int? seconds, bool failsOver)
+    public void No_automatic_failover_returns_to_a_checkpoint_that_is_much_older_than_the_interval(int seconds, bool failsOver)
     {
-        ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = seconds * TimeSpan.FromSeconds(1) };
+        ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) };
 
         Given.Plan(Record, Given.Silent("node-a", 60), secondary, RollsBack)
             .State.ShouldBe(failsOver ? VolumeState.TakingOver : VolumeState.PrimaryLost);
