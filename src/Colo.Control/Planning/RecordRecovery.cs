@@ -152,9 +152,7 @@ internal static class RecordRecovery
         && record.Primary == primary.Node && record.Revision >= primary.RecordRevision && input.Stalls.RecordLost < ConfirmTimeout;
 
     private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
-        record.RecordId.Length > 0 && Newest(replicas) is { RecordId.Length: > 0 } newest && newest.RecordId != record.RecordId
-            ? newest
-            : null;
+        Newest(replicas) is { } newest && ReportTrust.IsOfOtherRecord(newest, record) ? newest : null;
 
     /// <summary>The primary may have brought a restored record to the known revision, by recording Stale after its last report.</summary>
     private static VolumeRecord WithStoredLossOfSync(VolumeRecord known, VolumeRecord? stored) =>
