@@ -9,7 +9,7 @@ namespace Colo.Control;
 /// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
 public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
 {
-    /// <summary>Like <see cref="SecondaryUnreachable"/>.</summary>
+    /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
 
     /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>

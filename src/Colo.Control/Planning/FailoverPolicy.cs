@@ -56,7 +56,7 @@ public static class FailoverPolicy
         ObservedReplica? complete, FailoverRequest request, string command = "")
     {
         RecoveryPoint point = request.RecoveryPoint ?? DefaultPoint(spec, survivor);
-        if (request.ForceUid is null && Works(primary) && record.SecondaryState != SecondaryState.InSync)
+        if (request.ForceUid is null && IsHealthy(primary) && record.SecondaryState != SecondaryState.InSync)
         {
             return Refuse($"{primary.Node} serves, and no secondary is in sync. Wait for the resync", point);
         }
@@ -79,10 +79,11 @@ public static class FailoverPolicy
         }
 
         // The command may come late, or a second time.
-        if (Works(primary))
+        if (IsHealthy(primary))
         {
             return Refuse(
-                $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent or its node first", point);
+                $"{primary.Node} serves, so no failover has to be forced. To discard its writes anyway, stop its agent or its node first",
+                point);
         }
 
         ObservedReplica? successor = complete ?? survivor;
@@ -108,8 +109,8 @@ public static class FailoverPolicy
     public static string UnreachableRisk(ObservedReplica former) =>
         former.Answers ? "" : $". {former.Node} cannot be reached. Writes that it acknowledges until it reads the record are lost";
 
-    /// <summary>The primary serves or only waits, and nothing in the two copies prevents a resync.</summary>
-    private static bool Works(ObservedReplica primary) => primary is
+    /// <summary>True if the primary serves and can resync its secondary. A pause of its I/O does not count.</summary>
+    private static bool IsHealthy(ObservedReplica primary) => primary is
         { Serves: true, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 };
 
     /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>

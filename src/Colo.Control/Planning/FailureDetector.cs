@@ -79,11 +79,11 @@ public static class FailureDetector
             ? new(PrimaryHealth.Dead, default, $"the operator cannot reach {primary.Node}, and a guest or pod on {waiting} waits for it")
         : null;
 
-    /// <summary>An old checkpoint does not hide the stall, because the status must name the requests that end it.</summary>
+    /// <summary>Ignores the checkpoint's age. The volume then counts as PrimaryLost, whose status names the user's choices.</summary>
     private static bool CanTakeOver(VolumeInput input, VolumeRecord record, ObservedReplica secondary) =>
         FailoverPolicy.Automatic(input.Spec, record, secondary with { UncheckpointedFor = default }).Verdict == FailoverVerdict.Allowed;
 
-    /// <summary>Such a primary may still serve other guests, so its failover must not discard their writes.</summary>
+    /// <summary>An unreachable primary may still serve its local guests, so the failover must not discard their writes.</summary>
     private static bool IsCutOff(VolumeInput input) =>
         input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LatestWrite && input.Stalls.PrimaryUnreachable >= UnreachableTimeout
         && input.Stalls.PrimaryUnreachable >= input.Spec.Failover.HeartbeatTimeout.Value * TimeoutFactorWhileConnected;

@@ -37,7 +37,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     public long RecordRevision { get; init; }
 
-    /// <summary>The primary has admitted a consumer that replaced all consumers with a lower token.</summary>
+    /// <summary>All consumers with a lower token are revoked. A value above 0 also shows that the disk has been used.</summary>
     public long RevokedBelow { get; init; }
 
     /// <summary>Primary: the state of its secondary in the record, as it last read or wrote it. Null if unknown.</summary>

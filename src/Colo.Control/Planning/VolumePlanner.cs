@@ -217,9 +217,9 @@ public static class VolumePlanner
                 ? Placement.Choose(input.Uid, input.Spec, candidates)
                 : Placement.Choose(input.Spec.Placement, [.. input.Nodes.Select(n => n.Node)]);
 
-            if (UnheardNode(input) is { } unheard)
+            if (ReasonNotToCreate(input) is { } obstacle)
             {
-                return Unplaced(VolumeState.Unplaced, unheard, UnappliedSpec.NoPlacement);
+                return Unplaced(VolumeState.Unplaced, obstacle, UnappliedSpec.NoPlacement);
             }
 
             // Use Syncing, which is never promoted, because the two replicas have not been compared yet.
@@ -237,7 +237,7 @@ public static class VolumePlanner
     }
 
     /// <summary>Returns why the volume must not be created empty yet, or null.</summary>
-    private static string? UnheardNode(VolumeInput input) =>
+    private static string? ReasonNotToCreate(VolumeInput input) =>
         input.UnheardNodes.Where(n => input.Facts(n) is not null).Min(StringComparer.Ordinal) is { } node
             ? $"{node} does not answer. If etcd was restored, it may hold this volume's data. Bring it back. "
                 + "If the volume was never used, you can instead delete it, or its claim, and create it again"
@@ -254,9 +254,9 @@ public static class VolumePlanner
     /// </summary>
     private static VolumePlan PlaceAgain(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
     {
-        if (UnheardNode(input) is { } unheard)
+        if (ReasonNotToCreate(input) is { } obstacle)
         {
-            return PrimaryLost(input, diagnosis) with { Message = unheard };
+            return PrimaryLost(input, diagnosis) with { Message = obstacle };
         }
 
         string reason = $"{diagnosis.Verdict.Reason}. The volume holds no data yet";
@@ -431,8 +431,8 @@ public static class VolumePlanner
             : null;
 
     private static VolumePlan PreparePrimary(VolumeInput input, ObservedReplica primary) =>
-        !input.Record!.MayHoldData && UnheardNode(input) is { } unheard
-            ? Wait(VolumeState.PrimaryUnprepared, unheard, IdleRecheck)
+        !input.Record!.MayHoldData && ReasonNotToCreate(input) is { } obstacle
+            ? Wait(VolumeState.PrimaryUnprepared, obstacle, IdleRecheck)
             : Act(VolumeState.PrimaryUnprepared, $"{primary.Node} has not opened its replica",
                 Open(input, primary, input.Record.MayHoldData));
 

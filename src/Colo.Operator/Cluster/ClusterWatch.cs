@@ -25,7 +25,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly Informer<V1Node> nodes;
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
-    private readonly ConcurrentDictionary<string, Doubt> doubts = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, RestoreSign> restoreSigns = new(StringComparer.Ordinal);
     private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
@@ -58,7 +58,7 @@ public sealed class ClusterWatch : IDisposable
     }
 
     /// <summary>Why a volume may hold data, although its status says that it has never served.</summary>
-    private enum Doubt
+    private enum RestoreSign
     {
         None,
 
@@ -98,10 +98,10 @@ public sealed class ClusterWatch : IDisposable
         .Concat(nodes.List().Select(n => n.Metadata.Name)).OfType<string>();
 
     /// <inheritdoc cref="VolumeInput.UnheardNodes"/>
-    public IReadOnlyCollection<string> UnheardNodesFor(string uid) => doubts.GetValueOrDefault(uid) switch
+    public IReadOnlyCollection<string> UnheardNodesFor(string uid) => restoreSigns.GetValueOrDefault(uid) switch
     {
-        Doubt.FoundAtStart => [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)],
-        Doubt.HasServed => [.. watcher.Nodes.Where(n => !watcher.Describe(n).Answers)],
+        RestoreSign.FoundAtStart => [.. watcher.Nodes.Where(n => watcher.Describe(n).Status is null)],
+        RestoreSign.HasServed => [.. watcher.Nodes.Where(n => !watcher.Describe(n).Answers)],
         _ => [],
     };
 
@@ -128,24 +128,24 @@ public sealed class ClusterWatch : IDisposable
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
         index.Apply(change);
-        NoteDoubt(change);
+        NoteRestoreSign(change);
         queue.Add(change.Key);
         VolumeChanged?.Invoke(change);
     }
 
-    private void NoteDoubt(ResourceChange<ReplicatedVolume> change)
+    private void NoteRestoreSign(ResourceChange<ReplicatedVolume> change)
     {
         if (change.New is not { Value.Status: null or { Initialized: not true } } unused)
         {
-            doubts.TryRemove((change.New ?? change.Old)!.Uid, out _);
+            restoreSigns.TryRemove((change.New ?? change.Old)!.Uid, out _);
         }
         else if (change.Old is { Value.Status.Initialized: true } served && served.Uid == unused.Uid)
         {
-            doubts[unused.Uid] = Doubt.HasServed;
+            restoreSigns[unused.Uid] = RestoreSign.HasServed;
         }
         else if (unused.Value.Status is not null && !volumes.All(v => v.Synced.IsCompleted))
         {
-            doubts.TryAdd(unused.Uid, Doubt.FoundAtStart);
+            restoreSigns.TryAdd(unused.Uid, RestoreSign.FoundAtStart);
         }
     }
 

@@ -33,7 +33,10 @@ public sealed record WritingGuest(string Node, GuestTicket Ticket);
 /// <param name="Token">The highest fencing token of a connection that has sent a request.</param>
 public readonly record struct GuestHistory(WritingGuest? Newest, WritingGuest? OfOtherNode, long Token)
 {
-    /// <summary>A consumer was admitted by a record that had no lower token. A restore must not bring such a grant back.</summary>
+    /// <summary>
+    /// All consumers with a lower token are revoked, even if a restored record names them. The first guest after a fill sets it to the
+    /// record's revision. So a value above 0 also shows that the disk has been used.
+    /// </summary>
     public long RevokedBelow { get; init; }
 
     public bool Supersedes(string node, GuestTicket ticket) =>

@@ -31,8 +31,9 @@ public sealed partial class SecondaryReplica
     public long CheckpointSequence { get; set; }
 
     /// <summary>The time from the first to the last write that a failover to the checkpoint would discard. A reopen resets it.</summary>
-    public TimeSpan UncheckpointedFor =>
-        Volatile.Read(ref firstWriteAt) is not NoWrite and var first ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt)) : default;
+    public TimeSpan UncheckpointedFor => Volatile.Read(ref firstWriteAt) is not NoWrite and var first
+        ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt))
+        : TimeSpan.Zero;
 
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
 

@@ -196,8 +196,8 @@ internal sealed partial class ConsumerGate
             if (target.Purpose == GuestPurpose.Resume)
             {
                 // Only a later state of this disk can have issued such a ticket. So the disk was restored, and the guest must not continue.
-                bool isFromFuture = target.Ticket.Term == primary.Spec.Term && target.Ticket.Number > lastTicketNumber;
-                return cache with { Ticket = target.Ticket, IsSuperseded = isFromFuture || history.Supersedes(target.Node, target.Ticket) };
+                bool isRestored = target.Ticket.Term == primary.Spec.Term && target.Ticket.Number > lastTicketNumber;
+                return cache with { Ticket = target.Ticket, IsSuperseded = isRestored || history.Supersedes(target.Node, target.Ticket) };
             }
 
             long fencingToken = target.Ticket.Token;
