@@ -129,14 +129,8 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
     public async Task A_guest_whose_ticket_is_newer_than_the_primarys_disk_must_not_continue()
     {
         string uid = await nodes.CreateAsync("x", "b");
-        Volumes.GuestTarget former = new(new("test", uid, uid), new("x", 1), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
-        {
-            Ticket = new(Term: 1, Number: long.MaxValue),
-        };
 
-        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(former, CancellationToken.None);
-
-        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+        (await IsSupersededOnXAsync(uid, term: 1, guestNode: "b", new(Term: 1, Number: long.MaxValue))).ShouldBeTrue();
     }
 
     [Fact]
@@ -199,12 +193,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         await nodes.SwitchOverAsync(uid);
 
         // This is what a frozen node would send when it wakes up.
-        Volumes.GuestTarget late = new(new("test", uid, uid), new("x", 2), "y", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
-        {
-            Ticket = new(Term: 1, Number: 1),
-        };
-        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(late, CancellationToken.None);
-        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+        (await IsSupersededOnXAsync(uid, term: 2, guestNode: "y", new(Term: 1, Number: 1))).ShouldBeTrue();
     }
 
     [Theory]
@@ -241,14 +230,7 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
         await nodes.SwitchOverAsync(uid);
         await successor.ShouldHoldAsync(0xbb);
-        Volumes.GuestTarget former = new(new("test", uid, uid), new("x", 2), "b", Connection: 1, Group: 1, Volumes.GuestPurpose.Resume)
-        {
-            Ticket = new(Term: 1, Number: 1),
-        };
-
-        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(former, CancellationToken.None);
-
-        Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded.ShouldBeTrue();
+        (await IsSupersededOnXAsync(uid, term: 2, guestNode: "b", new(Term: 1, Number: 1))).ShouldBeTrue();
     }
 
     [Fact]
@@ -469,6 +451,15 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
 
         (await guest.FillAsync(0xaa)).ShouldNotBe(BlockStatus.Ok);
         File.Exists(nodes.Socket("b", uid)).ShouldBeFalse();
+    }
+
+    /// <summary>Resumes a guest's connection with this ticket on the primary of node x.</summary>
+    private async Task<bool> IsSupersededOnXAsync(string uid, long term, string guestNode, Replication.GuestTicket ticket)
+    {
+        Volumes.GuestTarget guest =
+            new(new("test", uid, uid), new("x", term), guestNode, Connection: 1, Group: 1, Volumes.GuestPurpose.Resume) { Ticket = ticket };
+        NbdExport link = await nodes.User("x").Service<Volumes.ConsumerGates>().Of(uid).OpenRemoteAsync(guest, CancellationToken.None);
+        return Volumes.PrimaryCache.Parse("x", link.Description).IsSuperseded;
     }
 
     private string UriOn(string node, string uid) => $"nbd+unix:///{uid}?socket={nodes.Socket(node, uid)}";
