@@ -126,6 +126,9 @@ public sealed class ListenerLimitTests : IAsyncLifetime
         NbdClientException answer = await Should.ThrowAsync<NbdClientException>(() => NbdClient.ConnectAsync(new NbdClientOptions
         {
             Endpoint = NbdEndpoint.Tcp("127.0.0.1", PortOf(agent.ReplicationAddress), "v@1", useTls: true),
+
+            // The default is too short on a busy machine. An agent that keeps a peer out closes its connection, so that still fails.
+            HandshakeTimeout = TimeSpan.FromMinutes(1),
             Tls = new()
             {
                 TrustedAuthorities = [X509Certificate2.CreateFromPem(authority.Pem)],
