@@ -237,6 +237,9 @@ public sealed class MovedCopyTests
     {
         await volume.UntilAsync(r => r.Status.Resync is { Percent: >= 10 }, "a part of the new copy is filled");
         await volume[primary].KillAsync();
+
+        // Until then, its last report says that it serves, and a forced failover is refused.
+        await Eventually.TrueAsync(() => !volume.Watcher.Describe(primary).Answers, "the watcher has lost the primary");
     }
 
     private static async Task ForceAsync(VolumeFixture volume)
