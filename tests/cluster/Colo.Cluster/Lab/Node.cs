@@ -58,8 +58,10 @@ internal sealed record Node(string Name)
     /// <summary>Maps a path on the node to a path on this machine. It changes with each boot. Throws if the node is off.</summary>
     public string PathOf(string path)
     {
-        int pid = int.Parse(File.ReadAllText(PidFile).Split(' ')[0], CultureInfo.InvariantCulture);
-        return $"/proc/{pid}/root{path}";
+        // A boot creates the file before it writes the PID.
+        return int.TryParse(File.ReadAllText(PidFile).Split(' ')[0], CultureInfo.InvariantCulture, out int pid)
+            ? $"/proc/{pid}/root{path}"
+            : throw new IOException($"{Name} is booting");
     }
 
     /// <summary>A file on the node's disk, whether it is on or not.</summary>
