@@ -49,7 +49,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: the connection has not timed out yet, but the primary's machine no longer answers on it.</summary>
     public bool IsPrimarySilent { get; init; }
 
-    /// <summary>The time from the first to the last write that a failover to this secondary's checkpoint would discard.</summary>
+    /// <summary>Secondary: the age of the oldest write that its checkpoint lacks, when it last saw the primary.</summary>
     public TimeSpan UncheckpointedFor { get; init; }
 
     /// <inheritdoc cref="ObservedAgent.AnswersFor"/>

@@ -90,6 +90,7 @@ public sealed partial class Replica
         hasUnreportedLoss = closed?.Replica.HasUnreportedLoss ?? hasUnreportedLoss;
         bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
         long? sequence = secondary?.Replica.CheckpointSequence;
+        CheckpointAge? age = secondary?.CheckpointAge;
         (primary, secondary, selfCheckFailure) = (null, null, null);
         await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)
@@ -98,7 +99,7 @@ public sealed partial class Replica
             {
                 await metadata.UpdateAsync(s =>
                     (isClean ? files.Closed(s) : s with { Clean = false, Generation = lostWrites ? environment.NewLife() : s.Generation })
-                    with { MayMissWrites = mayMissWrites, CheckpointSequence = sequence ?? s.CheckpointSequence });
+                    with { MayMissWrites = mayMissWrites, CheckpointSequence = sequence ?? s.CheckpointSequence, CheckpointAge = age });
             }
             catch (StateFileException e)
             {

@@ -90,7 +90,8 @@ public sealed partial class Replica
             {
                 // This comes first, so that nothing is written to another file system.
                 await files.RequireInPlaceAsync(metadata.Current);
-                await metadata.UpdateAsync(known => known, always: true);
+                role.ObservePrimary();
+                await metadata.UpdateAsync(known => known with { CheckpointAge = role.CheckpointAge }, always: true);
                 await lineage!.RewriteAsync();
                 await role.Replica.RewriteEpochAsync();
                 NoteSelfCheck(LostFlush);

@@ -92,6 +92,10 @@ public sealed record StoredReplica
     /// <summary><see cref="SecondaryReplica.CheckpointSequence"/> at the last close in this term.</summary>
     public long CheckpointSequence { get; init; }
 
+    /// <summary>At the secondary's last self-check or close. Null if it had no write since its checkpoint.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public CheckpointAge? CheckpointAge { get; init; }
+
     /// <summary>The replica was drained, flushed and closed. False while it is open, and so after a crash.</summary>
     public bool Clean { get; init; }
 
@@ -124,3 +128,6 @@ public sealed record StoredReplica
     /// <summary>The user's consent does not cover content that was recorded later. A snapshot may bring an old consent back.</summary>
     internal bool IsAcceptedFor(VolumeRecord record) => IsAcceptedByUser && (AcceptedContent ?? record.Content) == record.Content;
 }
+
+/// <summary><see cref="SecondaryReplica.UncheckpointedFor"/> in an epoch.</summary>
+public sealed record CheckpointAge(long Epoch, int Seconds);

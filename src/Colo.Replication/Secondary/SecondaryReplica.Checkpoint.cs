@@ -5,7 +5,7 @@ public sealed partial class SecondaryReplica
     private const long NoWrite = long.MinValue;
 
     private long firstWriteAt = NoWrite;
-    private long lastWriteAt;
+    private long primaryLastSeenAt;
 
     /// <summary>Serializes the writes of the epoch record by requests. Every other writer has drained the gate.</summary>
     private readonly SemaphoreSlim recording = new(1);
@@ -30,9 +30,9 @@ public sealed partial class SecondaryReplica
     /// <summary>The number that the primary gave the last checkpoint, or 0. A primary that was reopened continues from it.</summary>
     public long CheckpointSequence { get; set; }
 
-    /// <summary>The time from the first to the last write that a failover to the checkpoint would discard. A reopen resets it.</summary>
+    /// <summary>The age of the oldest write that a failover to the checkpoint would discard, when the primary was last seen.</summary>
     public TimeSpan UncheckpointedFor => Volatile.Read(ref firstWriteAt) is not NoWrite and var first
-        ? time.GetElapsedTime(first, Volatile.Read(ref lastWriteAt))
+        ? time.GetElapsedTime(first, Volatile.Read(ref primaryLastSeenAt))
         : TimeSpan.Zero;
 
     public long BufferedBytes => buffers?.AllocatedBytes ?? 0;
@@ -50,6 +50,19 @@ public sealed partial class SecondaryReplica
         // Hold the gate before the first await, so that every later request waits.
         gate.Hold();
         return CheckpointHeldAsync(term, caller: null);
+    }
+
+    /// <summary>Lets the writes since the checkpoint age while the guest is idle.</summary>
+    public void NotePrimaryAlive() => Volatile.Write(ref primaryLastSeenAt, time.GetTimestamp());
+
+    /// <summary>Continues <see cref="UncheckpointedFor"/> after a reopen. Call it before a primary can connect.</summary>
+    internal void ResumeCheckpointAge(CheckpointAge? stored)
+    {
+        if (HoldsCheckpoint && buffers!.Copied.CountSet > 0)
+        {
+            NotePrimaryAlive();
+            firstWriteAt = primaryLastSeenAt - ((stored?.Epoch == Epoch ? stored.Seconds : 0) * time.TimestampFrequency);
+        }
     }
 
     private EpochPhase PhaseInSync => NeedsBuffers ? EpochPhase.Replicating : EpochPhase.Viewless;
@@ -179,7 +192,7 @@ public sealed partial class SecondaryReplica
     private void NoteWriteAfterCheckpoint()
     {
         long now = time.GetTimestamp();
-        Volatile.Write(ref lastWriteAt, now);
+        Volatile.Write(ref primaryLastSeenAt, now);
         Interlocked.CompareExchange(ref firstWriteAt, now, NoWrite);
     }
 

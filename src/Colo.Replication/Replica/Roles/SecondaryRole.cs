@@ -73,6 +73,18 @@ public sealed class SecondaryRole
 
     internal Term Term => term;
 
+    /// <summary>The epoch is read first, so that a concurrent checkpoint cannot give the next epoch an old age.</summary>
+    internal CheckpointAge? CheckpointAge =>
+        new CheckpointAge(replica.Epoch, (int)replica.UncheckpointedFor.TotalSeconds) is { Seconds: > 0 } age ? age : null;
+
+    internal void ObservePrimary()
+    {
+        if (IsConnected && exports is { IsPrimarySilent: false })
+        {
+            replica.NotePrimaryAlive();
+        }
+    }
+
     internal Task<VolumeRecord?> TryReadRecordAsync(CancellationToken token) => staleCheck.TryReadAsync(token);
 
     /// <summary>Uses the existing buffers. If replication was running, accepts a primary at once. The caller owns the lineage.</summary>
@@ -94,6 +106,7 @@ public sealed class SecondaryRole
         {
             replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
             (replica.IsVmDiskReadOnly, replica.CheckpointSequence) = (spec.ReadOnlyVmDisk, metadata.Current.CheckpointSequence);
+            replica.ResumeCheckpointAge(metadata.Current.CheckpointAge);
             IGuestExport secondaryVmDisk = await environment.ServeSecondaryAsync(metadata, files, replica.SecondaryVmDisk);
             SecondaryRole role =
                 new(environment, metadata, files, observer, disk, replica, lineage, secondaryVmDisk, becameStale, hasLostFlush);

@@ -190,6 +190,9 @@ internal enum FaultKind
 
     /// <summary>Both nodes fail during a resync without a lineage. The user forces a failover to the half-copied disk.</summary>
     ForcedToHalfCopiedDisk,
+
+    /// <summary>No operator runs for a long time. Then the primary dies, and the secondary may restart.</summary>
+    CheckpointsStopped,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

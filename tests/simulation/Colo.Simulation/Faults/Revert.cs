@@ -20,6 +20,9 @@ internal sealed class Revert(SimWorld world, Fault fault)
     /// <summary>Short enough to find a resync in progress.</summary>
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>The margin of the failover policy, and two self-checks of the secondary.</summary>
+    private static readonly TimeSpan BeyondCheckpointMargin = TimeSpan.FromSeconds(55);
+
     private readonly Dice dice = world.NewDice($"revert {fault.Number}");
     private readonly Power power = new(world, $"power of revert {fault.Number}");
     private readonly SimProcess process = world.NewProcess("reverter");
@@ -67,6 +70,12 @@ internal sealed class Revert(SimWorld world, Fault fault)
         if (fault.Kind == FaultKind.ForcedToHalfCopiedDisk)
         {
             await ForceToHalfCopiedAsync();
+            return;
+        }
+
+        if (fault.Kind == FaultKind.CheckpointsStopped)
+        {
+            await StopCheckpointsAsync();
             return;
         }
 
@@ -345,6 +354,36 @@ internal sealed class Revert(SimWorld world, Fault fault)
         power.StartAgent(primary);
 
         bool IsHalfCopied() => secondary.Lineage is { Record.Target.IsNone: false };
+    }
+
+    /// <summary>Invariant 3. The guest writes for the whole time, or only at its start.</summary>
+    private async Task StopCheckpointsAsync()
+    {
+        (Machine primary, Machine secondary) = (Primary, Secondary);
+        world.Operator!.Process.Kill();
+        await DelayAsync(1, 2);
+        long term = Record.Term;
+        bool hasWritten = await UntilAsync(() => secondary.Agent!.Volume.Secondary?.Replica.BufferedBytes > 0);
+        PauseGuests(dice.Chance(0.5));
+        await process.Time.DelayAsync((2 * world.Profile.CheckpointInterval!.Value) + BeyondCheckpointMargin);
+        PauseGuests(false);
+        power.Kill(primary);
+        if (dice.Chance(0.7))
+        {
+            await (dice.Chance(0.5) ? StopAsync(secondary) : Task.CompletedTask);
+            power.Kill(secondary);
+            power.StartAgent(secondary);
+        }
+
+        world.Operator = SimOperator.Start(world);
+        await process.Time.DelayAsync(fault.Lasts);
+        world.Coverage.Count($"fault:{fault.Kind}");
+        if (hasWritten && Record.Term > term)
+        {
+            world.Violated(new("3 no automatic failover discards old writes", $"{secondary.Node} took over: {world.Operator.Message}"));
+        }
+
+        power.StartAgent(primary);
     }
 
     /// <summary>A simulated disk has at most two extents. While the guest writes, the activity log covers any snapshot.</summary>

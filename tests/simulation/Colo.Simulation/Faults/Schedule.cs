@@ -35,7 +35,7 @@ internal static class Schedule
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
-        FaultKind.ForcedToHalfCopiedDisk,
+        FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -65,7 +65,8 @@ internal static class Schedule
 
     /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
     public static bool IsRevert(Fault fault) =>
-        fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk || NodeReverts.Contains(fault.Kind);
+        fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
+        || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
     {
@@ -141,6 +142,8 @@ internal static class Schedule
         double consents = seed % 1000 is (>= 110 and < 120) or (>= 400 and < 450) ? 1 : 0;
         Add("accepted disks", consents, FaultKind.AcceptedCopyReverted, length * 0.2, (10, 25));
         AddReverts(seed, length, faults);
+        double stops = seed % 1000 is (>= 20 and < 40) or (>= 200 and < 260) && !Profile.Of(seed).IsLatestWrite ? 1 : 0;
+        Add("stopped checkpoints", stops, FaultKind.CheckpointsStopped, length, (10, 20));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -40,6 +40,33 @@ public sealed class SelfCheckTests
     }
 
     [Fact]
+    public async Task A_write_that_the_checkpoint_lacks_ages_while_the_guest_is_idle_and_keeps_its_age_through_a_crash()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(arguments: ["--self-check-interval", "100ms"]);
+        volume.Volume = volume.Volume with
+        {
+            Spec = volume.Volume.Spec with
+            {
+                Checkpoint = new() { Interval = Duration.FromSeconds(3600) },
+                Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint },
+            },
+        };
+        await volume.UntilProtectedAsync();
+        await Guest.WriteAsync(volume.GuestUri(), 0x5a);
+        AgentUnderTest secondary = volume[volume.Record.Secondary];
+
+        // The status may be one self-check ahead of the file.
+        await Eventually.TrueAsync(async () => await AgeAsync() >= 3, "the write has aged");
+        await volume[volume.Record.Primary].KillAsync();
+        await secondary.KillAsync();
+        await secondary.StartAsync();
+
+        await Eventually.TrueAsync(async () => await AgeAsync() >= 1, "the restarted secondary reports the age");
+
+        async Task<int> AgeAsync() => (await secondary.FindStatusAsync(VolumeFixture.Uid))?.UncheckpointedSeconds ?? 0;
+    }
+
+    [Fact]
     public async Task A_primary_with_damaged_state_files_continues_when_its_secondary_dies()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
