@@ -81,9 +81,31 @@ public static class PrivateFile
     }
 
     /// <summary>Atomically makes the path a hard link to an existing file or socket. False if that fails.</summary>
-    public static bool TryLink(string existing, string path)
+    public static bool TryLink(string existing, string path) => TryLink(existing, path, beside: path + ".new");
+
+    /// <summary>The same for a directory that a less trusted process can change, or replace by a symbolic link.</summary>
+    public static bool TryLinkInto(string existing, string directory, string name)
     {
-        string beside = path + ".new";
+        int fd = Libc.Open(directory, Constants.O_PATH | Constants.O_DIRECTORY | Constants.O_NOFOLLOW | Constants.O_CLOEXEC, 0);
+        if (fd < 0)
+        {
+            return false;
+        }
+
+        using SafeFileHandle opened = new(fd, ownsHandle: true);
+        try
+        {
+            // The other process may make the same link at the same time, so the temporary name differs.
+            return TryLink(existing, $"/proc/self/fd/{fd}/{name}", beside: $"/proc/self/fd/{fd}/{name}.next");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
+    private static bool TryLink(string existing, string path, string beside)
+    {
         _ = Libc.Unlink(beside);
         if (Libc.Link(existing, beside) < 0)
         {

@@ -43,7 +43,7 @@ internal sealed partial class Keeper
         own = Paths.Exists(StateFile) ? VolumeDocument.FromJson<KeeperState>(File.ReadAllText(StateFile)) : new();
     }
 
-    private string StateFile => Path.Combine(directory.Root, "state.json");
+    private string StateFile => directory.KeeperState;
 
     public static async Task RunAsync(KeeperOptions options, ILogger log, CancellationToken stop)
     {

@@ -19,7 +19,7 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
 
     public static string ScratchImageOf(int index) => $"scratch{index}.qcow";
 
-    /// <summary>Passes the agent's links on to QEMU. An agent that restarts creates new sockets.</summary>
+    /// <summary>Passes the agent's links on to QEMU. An older agent does not do that itself.</summary>
     public void LinkSockets()
     {
         foreach (string name in Enumerable.Range(0, machine.Disks.Count).Select(VmDirectory.DiskSocketName))

@@ -113,8 +113,11 @@ public sealed class VmDirectories(AgentOptions options, TimeProvider time) : Bac
             string[] uids = File.Exists(root + DisksSuffix) ? File.ReadAllLines(root + DisksSuffix) : [];
             foreach ((int index, string uid) in uids.Index())
             {
-                PrivateFile.TryLink(
-                    Path.Combine(options.SocketDirectory, uid + ".sock"), Path.Combine(root, VmDirectory.DiskSocketName(index)));
+                (string socket, string name) = (Path.Combine(options.SocketDirectory, uid + ".sock"), VmDirectory.DiskSocketName(index));
+                PrivateFile.TryLink(socket, Path.Combine(root, name));
+
+                // The keeper may be down, or wait for a QEMU that waits for this socket.
+                PrivateFile.TryLinkInto(socket, Path.Combine(root, VmDirectory.QemuName), name);
             }
         }
     }

@@ -31,7 +31,8 @@ public sealed class VmProcesses
     /// <summary>The process groups.</summary>
     public IEnumerable<int> Pids => new[] { qemu.Pid, keeper.Pid }.OfType<int>();
 
-    private bool HasStarted => File.Exists(Files.KeeperSocket);
+    /// <summary>A keeper that exits in order removes its socket.</summary>
+    private bool HasStarted => File.Exists(Files.KeeperSocket) || File.Exists(Files.KeeperState);
 
     private string PidDirectory => Path.Combine(layout.VmInstances(node, vmUid), Token.ToString(CultureInfo.InvariantCulture));
 

@@ -25,6 +25,8 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
 
     public string KeeperSocket => Path.Combine(Root, KeeperSocketName);
 
+    public string KeeperState => Path.Combine(Root, "state.json");
+
     /// <summary>The only directory that QEMU needs. It has the monitor, the console, and links to the sockets of the disks.</summary>
     public string Qemu => Path.Combine(Root, QemuName);
 
@@ -35,7 +37,7 @@ public sealed class VmDirectory(string socketDirectory, string vmUid, long token
     /// <summary>The directory of all instances of a node.</summary>
     public static string ParentOf(string socketDirectory) => Path.TrimEndingDirectorySeparator(socketDirectory) + "-vms";
 
-    /// <summary>The agent links the socket of each disk into <see cref="Root"/>, and the keeper links it into <see cref="Qemu"/>.</summary>
+    /// <summary>The agent links the socket of each disk into <see cref="Root"/> and <see cref="Qemu"/>.</summary>
     public static string DiskSocketName(int index) => $"disk{index}.sock";
 
     public static string NameOf(string vmUid, long token) =>

@@ -33,6 +33,21 @@ public sealed class VmDirectoriesTests : IDisposable
         await restarted.SweepAsync(CancellationToken.None);
 
         (await File.ReadAllTextAsync(Path.Combine(instance.Root, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
+        (await File.ReadAllTextAsync(Path.Combine(instance.Qemu, VmDirectory.DiskSocketName(0)))).ShouldBe("new socket");
+    }
+
+    [Fact]
+    public async Task The_agent_links_no_disk_through_a_symbolic_link_in_place_of_the_directory_of_qemu()
+    {
+        DirectoryInfo elsewhere = Directory.CreateDirectory(run.File("elsewhere"));
+        Directory.Delete(instance.Qemu);
+        Directory.CreateSymbolicLink(instance.Qemu, elsewhere.FullName);
+        await File.WriteAllTextAsync(run.File("s/own.sock"), "socket");
+
+        using VmDirectories agent = NewAgent();
+        agent.Prepare(instance, ["own"]);
+
+        elsewhere.GetFiles().ShouldBeEmpty();
     }
 
     [Theory]

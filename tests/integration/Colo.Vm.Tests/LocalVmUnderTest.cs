@@ -107,11 +107,8 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
         new AgentProcess(layout, state.Agents.Single(a => a.Node == node)).KillWithVms(state);
     }
 
-    public void KillKeeper(VmInstance instance)
-    {
-        using Process keeper = Process.GetProcessById(ProcessesOf(instance).Pids.Last());
-        keeper.Kill();
-    }
+    public async Task SignalKeeperAsync(VmInstance instance, string signal) =>
+        (await Tool.RunAsync("/bin/kill", "-" + signal, $"{ProcessesOf(instance).Pids.Last()}")).EnsureSuccess();
 
     /// <summary>Runs `coloctl local`, and requires that it succeeds.</summary>
     public async Task<string> RunAsync(params string[] arguments)

@@ -59,8 +59,8 @@ public sealed class LockstepTests
         await vm.UntilProtectedAsync();
         VmInstance secondary = vm.Secondary;
 
-        vm.KillKeeper(vm.Primary);
-        vm.KillKeeper(secondary);
+        await vm.SignalKeeperAsync(vm.Primary, "TERM");
+        await vm.SignalKeeperAsync(secondary, "KILL");
         await vm.UntilAsync(status => status.Phase != VmPhase.Protected, "the keepers are missed");
         await vm.UntilProtectedAsync();
         vm.Secondary.ShouldBe(secondary);

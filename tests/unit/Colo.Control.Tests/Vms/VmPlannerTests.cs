@@ -54,6 +54,11 @@ public sealed class VmPlannerTests
     public void The_secondary_starts_on_the_secondary_of_the_disks() => VmPlanner.Plan(Alone).Next!.Secondary!.Node.ShouldBe("b");
 
     [Fact]
+    public void A_vm_shuts_down_when_its_disks_have_left_its_node() =>
+        VmPlanner.Plan(Alone with { Disks = [Disk("root", "b", "c"), Disk("data", "b", "c")] }).Next.ShouldNotBeNull()
+            .ShutdownTime.ShouldBe(Now);
+
+    [Fact]
     public void No_secondary_starts_on_a_cordoned_node() =>
         VmPlanner.Plan(Alone with { AcceptsVms = node => node != "b" }).Reason.Name.ShouldBe("NeedsSecondNode");
 
