@@ -17,6 +17,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private static readonly TimeSpan RecordCheck = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LongestBackoff = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>The former primary may go on writing until the promotion. So an older plan must not return to a checkpoint.</summary>
+    private static readonly TimeSpan RollbackPlanLifetime = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
@@ -25,6 +28,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private string? lastFailure;
     private bool consumersWentFirst;
     private long polledAt = time.GetTimestamp();
+
+    /// <summary>Adds a record that this process has seen before it became the leader.</summary>
+    public void Remember(VolumeRecord record) => observer.Remember(record);
 
     public Task<VolumeObservation> ObserveAsync(ReconcileRequest request, CancellationToken token) =>
         observer.ObserveAsync(request.Volume.Spec.StoragePool, KnownNodes(request), poll: false, token);
@@ -183,6 +189,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         List<SettledRequest> settled = [.. decision.Settled];
         List<string> deleted = [];
         string? failure = null;
+        long begun = time.GetTimestamp();
         if (plan.FollowsConsumer)
         {
             observer.Timers.NoteFollowAttempt(decision.Input.Record!.Consumers[0]);
@@ -194,6 +201,13 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             if (failure is not null && !isIndependent)
             {
                 // A deletion or a search tries every node. Any other plan stops at its first failure.
+                break;
+            }
+
+            if (action is VolumeAction.Promote { RecoveryPoint: RecoveryPoint.LastCheckpoint } && plan.State == VolumeState.TakingOver
+                && time.GetElapsedTime(begun) > RollbackPlanLifetime)
+            {
+                // The next plan checks the checkpoint's age again.
                 break;
             }
 

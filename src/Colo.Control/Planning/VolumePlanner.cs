@@ -84,7 +84,9 @@ public static class VolumePlanner
             (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
 
         // Until the promotion, a former primary that cannot read the record keeps acknowledging writes that both copies have.
-        bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, primary) && input.Intent.Failover?.OfTerm != record.Term - 1;
+        // A request covers them only while it is recent.
+        bool isRequested = input.Intent.WithoutExpired(input.Now).Failover?.OfTerm == record.Term - 1;
+        bool hasOldCheckpoint = FailoverPolicy.HasOldCheckpoint(input.Spec, primary) && !isRequested;
         bool hasLostCheckpoint = state == VolumeState.Promoting
             && (primary.State == ReplicaState.Prepared || primary.LacksCheckpoint || hasOldCheckpoint)
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;

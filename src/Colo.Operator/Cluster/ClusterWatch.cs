@@ -26,6 +26,7 @@ public sealed class ClusterWatch : IDisposable
     private readonly AgentWatcher watcher;
     private readonly VolumeIndex index = new();
     private readonly ConcurrentDictionary<string, RestoreSign> restoreSigns = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, VolumeRecord> recordsBeforeRestore = new(StringComparer.Ordinal);
     private readonly UnbrokenHeartbeats renewals;
     private readonly WorkQueue queue;
     private readonly TimeProvider time;
@@ -105,6 +106,9 @@ public sealed class ClusterWatch : IDisposable
         _ => [],
     };
 
+    /// <summary>The record that this process saw before it was lost or replaced by an older one, or null.</summary>
+    public VolumeRecord? RecordBeforeRestore(string uid) => recordsBeforeRestore.GetValueOrDefault(uid);
+
     /// <summary>Stops when any watch stops, because the cached state would otherwise stay outdated.</summary>
     public Task RunAsync(CancellationToken token) =>
         Together.RunAsync(
@@ -129,6 +133,7 @@ public sealed class ClusterWatch : IDisposable
     {
         index.Apply(change);
         NoteRestoreSign(change);
+        NoteRestoredRecord(change);
         queue.Add(change.Key);
         VolumeChanged?.Invoke(change);
     }
@@ -146,6 +151,27 @@ public sealed class ClusterWatch : IDisposable
         else if (unused.Value.Status is not null && !volumes.All(v => v.Synced.IsCompleted))
         {
             restoreSigns.TryAdd(unused.Uid, RestoreSign.FoundAtStart);
+        }
+    }
+
+    /// <summary>A leader exits during a restore of etcd. Its standby must know what the record said before.</summary>
+    private void NoteRestoredRecord(ResourceChange<ReplicatedVolume> change)
+    {
+        if (change.Old is not { } old)
+        {
+            return;
+        }
+
+        VolumeRecord? before = VolumeRecordObject.FromCache(old.Uid, old.Value.Status);
+        VolumeRecord? now = VolumeRecordObject.FromCache(old.Uid, change.New?.Value.Status);
+        if (change.New?.Uid != old.Uid || now?.Revision > (before?.Revision ?? 0))
+        {
+            // The record may continue from the restored one. The former one must not overrule that later.
+            recordsBeforeRestore.TryRemove(old.Uid, out _);
+        }
+        else if (before is not null && (now is null || now.Revision < before.Revision))
+        {
+            recordsBeforeRestore.TryAdd(old.Uid, before);
         }
     }
 

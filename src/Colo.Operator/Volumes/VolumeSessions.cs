@@ -23,7 +23,8 @@ internal sealed class VolumeSessions(
 
     public int Count => sessions.Count;
 
-    public VolumeSession Of(Resource<ReplicatedVolume> volume)
+    /// <param name="beforeRestore">A newer record than the stored one. Only a new session needs it.</param>
+    public VolumeSession Of(Resource<ReplicatedVolume> volume, VolumeRecord? beforeRestore = null)
     {
         if (sessions.TryGetValue(volume.Key, out VolumeSession? known))
         {
@@ -37,8 +38,13 @@ internal sealed class VolumeSessions(
 
         ReconcileRecordStore record =
             new(new VolumeRecordObject(api, volume.Key.Namespace, volume.Key.Name, volume.Uid) { DamagedCountsAsLost = true });
-        VolumeSession session = new(volume.Uid, new VolumeReconciler(volume.Uid, agents, record, reconcilerOptions, time),
-            record) { PublishedAt = time.GetTimestamp() };
+        VolumeReconciler reconciler = new(volume.Uid, agents, record, reconcilerOptions, time);
+        if (beforeRestore is not null)
+        {
+            reconciler.Remember(beforeRestore);
+        }
+
+        VolumeSession session = new(volume.Uid, reconciler, record) { PublishedAt = time.GetTimestamp() };
         sessions[volume.Key] = session;
         return session;
     }

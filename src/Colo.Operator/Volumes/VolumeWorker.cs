@@ -38,7 +38,7 @@ internal sealed class VolumeWorker(
             return ReconcileResult.Done;
         }
 
-        VolumeSession session = sessions.Of(informed);
+        VolumeSession session = sessions.Of(informed, cluster.RecordBeforeRestore(informed.Uid));
         session.Begin(informed);
         if (session.Volume.IsBeingDeleted && session.Volume.Metadata.Finalizers?.Any(VolumeFinalizers.IsOurs) != true)
         {

@@ -31,7 +31,7 @@ public sealed partial class SecondaryReplica
     public long CheckpointSequence { get; set; }
 
     /// <summary>The age of the oldest write that a failover to the checkpoint would discard, when the primary was last seen.</summary>
-    public TimeSpan UncheckpointedFor => Volatile.Read(ref firstWriteAt) is not NoWrite and var first
+    public TimeSpan UncheckpointedFor => !isResyncTarget && Volatile.Read(ref firstWriteAt) is not NoWrite and var first
         ? time.GetElapsedTime(first, Volatile.Read(ref primaryLastSeenAt))
         : TimeSpan.Zero;
 

@@ -99,6 +99,28 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Fact]
+    public async Task A_standby_that_outlives_a_restore_does_not_promote_a_copy_that_it_saw_become_stale()
+    {
+        AgentUnderTest[] agents = [await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b")];
+        OperatorProcess first = StartCandidate("first");
+        await LeaderIsAsync("first");
+        await ProtectedVolumeAsync($"size: 16Mi, placement: {{primaryNode: {agents[0].Node}, secondaryNode: {agents[1].Node}}}");
+        string[] volume = ["replicatedvolume", "-n", Cluster.Namespace, "v"];
+        string backup = await Cluster.Admin.OutputAsync(["get", .. volume, "-o", "jsonpath={.status}"]);
+        await agents[1].KillAsync();
+        await Cluster.StatusIsAsync("v", "secondaryState", "Stale");
+        OperatorProcess second = StartCandidate("second");
+        await Eventually.TrueAsync(async () => await ReadyAsync(second), "a standby is ready");
+
+        await Task.WhenAll(first.KillAsync(), agents[0].KillAsync());
+        await Cluster.Admin.OutputAsync(["patch", .. volume, "--subresource=status", "--type=merge", "-p", $"{{\"status\":{backup}}}"]);
+        await agents[1].StartAsync();
+
+        await Cluster.StatusIsAsync("v", "secondaryState", "Stale");
+        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(agents[0].Node);
+    }
+
+    [Fact]
     public async Task A_standby_takes_over_from_a_killed_leader_and_from_one_that_ends_in_order()
     {
         await HostNodesAsync("a", "b");

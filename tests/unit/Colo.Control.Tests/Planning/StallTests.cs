@@ -51,7 +51,7 @@ public sealed class StallTests
     }
 
     [Fact]
-    public void A_delayed_promotion_discards_the_writes_of_that_delay_only_on_request()
+    public void A_delayed_promotion_discards_the_writes_of_that_delay_only_on_a_recent_request()
     {
         VolumeRecord changed = Record.TakenOver("node-b", SecondaryState.Stale);
         VolumeInput input =
@@ -59,6 +59,8 @@ public sealed class StallTests
 
         VolumePlanner.Plan(input).Actions.ShouldBeEmpty();
         VolumePlanner.Plan(input with { Intent = new() { Failover = new(7) } }).Actions.OfType<VolumeAction.Promote>().ShouldNotBeEmpty();
+        VolumePlanner.Plan(input with { Now = DateTimeOffset.MaxValue, Intent = new() { Failover = new(7), RequestedAt = input.Now } })
+            .Actions.ShouldBeEmpty();
         Written(input with { Intent = new() { Failover = new(8, RecoveryPoint.LatestWrite) } }).Term.ShouldBe(9);
     }
 
