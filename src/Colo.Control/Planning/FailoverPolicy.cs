@@ -113,10 +113,14 @@ public static class FailoverPolicy
     private static bool IsHealthy(ObservedReplica primary) => primary is
         { Serves: true, State: not ReplicaState.FailoverFailed, PoolFailingFor: null, RejectsSecondary: false, ResyncObstacle.Length: 0 };
 
-    /// <summary>Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval.</summary>
+    /// <summary>
+    /// Only the control plane takes checkpoints. A failed attempt or a new leader delays one by another interval. A frozen primary stays
+    /// connected, so the time until it counts as dead adds to the age.
+    /// </summary>
     internal static bool HasOldCheckpoint(ReplicatedVolumeSpec spec, ObservedReplica survivor) =>
         !survivor.IsFollowed && spec.EffectiveCheckpointInterval is { Ticks: > 0 } interval
-        && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin;
+        && survivor.UncheckpointedFor > (2 * interval) + CheckpointMargin
+            + (FailureDetector.TimeoutFactorWhileConnected * spec.Failover.HeartbeatTimeout.Value);
 
     /// <summary>A former primary whose successor never served resumes at its latest write, because it has no checkpoint.</summary>
     private static RecoveryPoint DefaultPoint(ReplicatedVolumeSpec spec, ObservedReplica? survivor) =>

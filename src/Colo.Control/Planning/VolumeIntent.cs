@@ -22,7 +22,7 @@ public sealed record VolumeIntent
 
     public bool Delete { get; init; }
 
-    /// <summary>When the latest request was made. Null: there is none, or an older version wrote it.</summary>
+    /// <summary>When the latest request was made, or null if unknown. The operator sets it only for a failover.</summary>
     public DateTimeOffset? RequestedAt { get; init; }
 
     /// <summary>Drops requests that are too old to start. Call this in every reconcile.</summary>

@@ -289,9 +289,10 @@ public static class VmPlanner
         bool isEvicted = input.Primary.Hosted?.State == HostedState.Terminating && record.Secondary?.Stage != InstanceStage.InSync;
 
         // The agent of a node without a replica does not offer the disk again after its link breaks.
-        bool hasLostReplica = input.Primary.Answers
-            && input.Disks.All(disk => disk.IsProtected && disk.Primary != primary.Node && disk.Secondary != primary.Node);
-        return input.WantsToRun && !isEvicted && !hasLostReplica ? null
+        bool followsDisks = input.Primary.Answers
+            && input.Disks.All(disk => disk.IsProtected && disk.Primary != primary.Node && disk.Secondary != primary.Node)
+            && Boot(input with { Record = record with { Primary = null } })?.Next is not null;
+        return input.WantsToRun && !isEvicted && !followsDisks ? null
             : primary.Stage == InstanceStage.Launching ? Change(record with { Primary = null, Secondary = null })
             : Change(
                 record with { ShutdownTime = input.Now, Secondary = null }, new("ShuttingDown", "The guest is requested to shut down"));

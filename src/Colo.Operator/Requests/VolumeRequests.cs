@@ -61,6 +61,8 @@ public sealed record VolumeRequests
 
     public FailoverRequest? Failover { get; private init; }
 
+    public DateTimeOffset? FailoverRequestedAt { get; private init; }
+
     public string? Resync { get; private init; }
 
     public string? Verify { get; private init; }
@@ -114,6 +116,7 @@ public sealed record VolumeRequests
             SwitchOverTo = Node(Request(RequestVerb.Switchover), RequestVerb.Switchover, unreadable),
             Checkpoint = Request(RequestVerb.Checkpoint),
             Failover = request,
+            FailoverRequestedAt = request is null ? null : pending[RequestVerb.Failover].Made,
             Resync = Node(Request(RequestVerb.Resync), RequestVerb.Resync, unreadable),
             Verify = Request(RequestVerb.Verify),
             Unreadable = unreadable,
@@ -151,6 +154,7 @@ public sealed record VolumeRequests
         Resync = Resync,
         Verify = Verify,
         Delete = isBeingDeleted,
+        RequestedAt = FailoverRequestedAt,
     };
 
     private VolumeRequests RefuseExpired(IDictionary<RequestVerb, PendingRequest> pending, DateTimeOffset now, VolumeRecord? record)

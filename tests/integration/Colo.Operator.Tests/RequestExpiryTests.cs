@@ -35,6 +35,10 @@ public sealed class RequestExpiryTests
     }
 
     [Fact]
+    public void The_planner_learns_the_age_of_a_failover_that_has_changed_the_record() =>
+        Read(TimeSpan.FromHours(1), new("v", 4, "a", "b", SecondaryState.Stale)).ToIntent(isBeingDeleted: false).RequestedAt.ShouldBe(Made);
+
+    [Fact]
     public void Each_request_without_a_time_expires_a_minute_after_it_was_first_read()
     {
         Dictionary<string, string> annotations = new(StringComparer.Ordinal) { [RequestAnnotation.Switchover] = "b" };

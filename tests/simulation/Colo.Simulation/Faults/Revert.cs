@@ -365,7 +365,8 @@ internal sealed class Revert(SimWorld world, Fault fault)
         long term = Record.Term;
         bool hasWritten = await UntilAsync(() => secondary.Agent!.Volume.Secondary?.Replica.BufferedBytes > 0);
         PauseGuests(dice.Chance(0.5));
-        await process.Time.DelayAsync((2 * world.Profile.CheckpointInterval!.Value) + BeyondCheckpointMargin);
+        Profile profile = world.Profile;
+        await process.Time.DelayAsync((2 * (profile.CheckpointInterval!.Value + profile.HeartbeatTimeout)) + BeyondCheckpointMargin);
         PauseGuests(false);
         power.Kill(primary);
         if (dice.Chance(0.7))

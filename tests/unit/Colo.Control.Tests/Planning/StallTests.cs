@@ -40,8 +40,8 @@ public sealed class StallTests
     }
 
     [Theory]
-    [InlineData(90, true)]
-    [InlineData(91, false)]
+    [InlineData(96, true)]
+    [InlineData(97, false)]
     public void No_automatic_failover_returns_to_a_checkpoint_that_is_much_older_than_the_interval(int seconds, bool failsOver)
     {
         ObservedReplica secondary = Given.Secondary() with { UncheckpointedFor = TimeSpan.FromSeconds(seconds) };

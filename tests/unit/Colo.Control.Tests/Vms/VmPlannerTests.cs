@@ -59,6 +59,10 @@ public sealed class VmPlannerTests
             .ShutdownTime.ShouldBe(Now);
 
     [Fact]
+    public void A_vm_whose_disks_have_left_keeps_running_if_it_could_not_boot_beside_them() =>
+        Settle(Alone with { Disks = [Disk("root", "c", "b"), Disk("data", "d", "e")] }).Record.ShutdownTime.ShouldBeNull();
+
+    [Fact]
     public void No_secondary_starts_on_a_cordoned_node() =>
         VmPlanner.Plan(Alone with { AcceptsVms = node => node != "b" }).Reason.Name.ShouldBe("NeedsSecondNode");
 
