@@ -83,6 +83,13 @@ measure() {
   ps -e -o rss=,args= | awk '/ -[a]ccel / { printf "  memory of the %s: %d MiB\n", /-incoming/ ? "secondary" : "primary", $1 / 1024 }'
 }
 
+# Nothing listens on port 9, so the guest's answer is a refusal. The address follows from its MAC address.
+answers_ipv6() { [[ $(LC_ALL=C timeout 4 bash -c ': </dev/tcp/fe80::5054:ff:fe77:10%lan/9' 2>&1) == *refused* ]]; }
+require_ipv6() {
+  local end=$((SECONDS + 60))
+  until answers_ipv6; do ((SECONDS < end)) && sleep 0.5 || fail "the guest has no secondary, but does not answer over IPv6"; done
+}
+
 wait_until() {
   local end=$((SECONDS + 180))
   until [[ $(vm "$1") == true ]]; do ((SECONDS < end)) && sleep 1 || return 1; done
@@ -111,13 +118,14 @@ metadata: {name: demo}
 spec:
   memory: 128Mi
   disks: [{name: boot, volume: boot}, {name: data, volume: data}]
-  networks: [{name: lan, bridge: lan}]
+  networks: [{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]
   protection: {mode: Restart}
 YAML
 local_ vm up -f "$work/vm.yaml" --timeout 3m >/dev/null
 until { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; do (($(now_ms) - started < 300000)) && sleep 0.5 || fail "the guest does not answer"; done
 ask boot
 boot=$answer
+require_ipv6
 done_ "a client has a TCP connection to the guest"
 
 # An emulated guest must not boot in lockstep. See the limits in docs/vms.md.
@@ -125,6 +133,7 @@ step "Start the secondary VM, and store records"
 sed -i s/Restart/Lockstep/ "$work/vm.yaml"
 under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
 store_while fewer_than $((records + 50))
+! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
 done_ "$records records, each answered after an fsync in the guest"
 
 step "Measure the pair"
@@ -140,6 +149,7 @@ for ((round = 1; round <= rounds; round++)); do
   store_while fewer_than $((records + 20))
   ask boot
   [[ $answer == "$boot" ]] || fail "the guest has booted again"
+  require_ipv6
   done_ "the same connection continues after a pause of $((pause > longest ? pause : longest)) ms. $(vm message)"
 
   step "Bring $node back, and protect the VM again"

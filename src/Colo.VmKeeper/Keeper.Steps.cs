@@ -171,6 +171,7 @@ internal sealed partial class Keeper
         Enter(VmState.Copying, change: state => state with { SecondaryToken = current.Secondary.Token });
         qemu.ForgetLockstep();
         appliedInterval = current.CheckpointInterval.ToTimeSpan();
+        await Networks.DropUnheldFramesAsync(token);
         await lockstep.ProtectAsync(current.Secondary, appliedInterval, token);
     }
 
@@ -232,6 +233,7 @@ internal sealed partial class Keeper
         // The packets that were held leave in a moment. If this fails, the next step reports it.
         await Task.WhenAny(isConnected ? Task.CompletedTask : Networks.ConnectAsync(token));
         await lockstep.ContinueAsPrimaryAsync(token);
+        await Networks.PassAllFramesAsync(token);
         Enter(VmState.Running);
     }
 

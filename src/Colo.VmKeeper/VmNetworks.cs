@@ -7,6 +7,12 @@ namespace Colo.VmKeeper;
 /// <summary>Connects QEMU's tap devices to bridges. QEMU creates the taps, so they vanish with it. A secondary's taps stay down.</summary>
 internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceToken)
 {
+    /// <summary>
+    /// Filters for `tc`, in their order. Each is a classic BPF program that only returns its verdict: 0 passes, 2 drops. A frame with a
+    /// VLAN tag has the protocol of that tag. QEMU announces the VM with RARP.
+    /// </summary>
+    private static readonly (string Protocol, int Verdict)[] LockstepFilters = [("ip", 0), ("arp", 0), ("rarp", 0), ("all", 2)];
+
     /// <summary>The name of an interface has at most 15 characters.</summary>
     public string TapOf(int index) =>
         $"colo{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
@@ -42,6 +48,29 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
     }
 
     public Task DisconnectAsync() => ForEachAsync((_, index) => IpAsync($"link set dev {TapOf(index)} down", CancellationToken.None));
+
+    /// <summary>QEMU holds only IPv4. Any other answer could confirm a write that the secondary VM has not made.</summary>
+    /// <exception cref="IOException">The kernel lacks the filters.</exception>
+    public async Task DropUnheldFramesAsync(CancellationToken token)
+    {
+        await PassAllFramesAsync(token);
+        await ForEachAsync(async (_, index) =>
+        {
+            await Tool.RunAsync("tc", ["qdisc", "add", "dev", TapOf(index), "ingress"], token);
+            foreach ((int at, (string protocol, int verdict)) in LockstepFilters.Index())
+            {
+                string filter = $"filter add dev {TapOf(index)} ingress prio {at + 1} protocol {protocol} bpf direct-action bytecode";
+                await Tool.RunAsync("tc", [.. filter.Split(' '), $"1,6 0 0 {verdict}"], token);
+            }
+        });
+    }
+
+    /// <summary>Ignores errors, because the command fails if there are no filters.</summary>
+    public async Task PassAllFramesAsync(CancellationToken token)
+    {
+        await Task.WhenAny(ForEachAsync((_, index) => Tool.RunAsync("tc", ["qdisc", "del", "dev", TapOf(index), "ingress"], token)));
+        token.ThrowIfCancellationRequested();
+    }
 
     private static Task<string> IpAsync(string arguments, CancellationToken token) => Tool.RunAsync("ip", arguments.Split(' '), token);
 
