@@ -187,11 +187,15 @@ spec:
                     type: boolean
                     default: false
                   checkpointInterval:
-                    description: Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once. This field must be from 10ms to 1m.
+                    description: Longest time between two checkpoints in mode Lockstep. A packet that the guest sends causes one sooner. This field must be from 10ms to 1m.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "1s"
+                  comparePackets:
+                    description: If true, a packet leaves without a checkpoint if both VMs have sent it. That is faster, but QEMU does not compare some answers to a client that reuses its port, so a failover can lose writes that they confirmed. A change replaces the secondary VM.
+                    type: boolean
+                    default: false
                   heartbeatTimeout:
                     description: Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided by the volumes, with their own spec.failover. This field must be from 1s to 5m.
                     type: string

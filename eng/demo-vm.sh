@@ -78,6 +78,15 @@ under_load() {
   wait $! || fail "$1 failed"
 }
 
+# Prints the time of an answer, and requires that 30 of them take at least $1 checkpoints.
+time_answers() {
+  local before start
+  before=$(vm checkpoint.sequence) start=$(now_ms)
+  store_while fewer_than $((records + 30))
+  echo "  an answer takes $((($(now_ms) - start) / 30)) ms"
+  wait_until "checkpoint.sequence >= $((before + $1))" 30 || fail "30 answers have left with fewer than $1 checkpoints"
+}
+
 measure() {
   echo "  pauses of checkpoints: $(for _ in {1..9}; do vm checkpoint.lastPause && sleep 1; done | xargs)"
   ps -e -o rss=,args= | awk '/ -[a]ccel / { printf "  memory of the %s: %d MiB\n", /-incoming/ ? "secondary" : "primary", $1 / 1024 }'
@@ -91,7 +100,7 @@ require_ipv6() {
 }
 
 wait_until() {
-  local end=$((SECONDS + 180))
+  local end=$((SECONDS + ${2:-180}))
   until [[ $(vm "$1") == true ]]; do ((SECONDS < end)) && sleep 1 || return 1; done
 }
 
@@ -119,7 +128,7 @@ spec:
   memory: 128Mi
   disks: [{name: boot, volume: boot}, {name: data, volume: data}]
   networks: [{name: lan, bridge: lan, mac: "52:54:00:77:00:10"}]
-  protection: {mode: Restart}
+  protection: {mode: Restart, checkpointInterval: 10s, comparePackets: false}
 YAML
 local_ vm up -f "$work/vm.yaml" --timeout 3m >/dev/null
 until { exec 3<>"/dev/tcp/$guest/7"; } 2>/dev/null; do (($(now_ms) - started < 300000)) && sleep 0.5 || fail "the guest does not answer"; done
@@ -132,7 +141,7 @@ done_ "a client has a TCP connection to the guest"
 step "Start the secondary VM, and store records"
 sed -i s/Restart/Lockstep/ "$work/vm.yaml"
 under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
-store_while fewer_than $((records + 50))
+time_answers 30
 ! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
 done_ "$records records, each answered after an fsync in the guest"
 
@@ -158,6 +167,16 @@ for ((round = 1; round <= rounds; round++)); do
   done_ "clients waited $longest ms at most. $(vm message)"
   store_while fewer_than $((records + 20))
 done
+
+step "Compare the packets of both VMs instead of holding them"
+secondary=$(vm record.secondary.token)
+sed -i 's/comparePackets: false/comparePackets: true/' "$work/vm.yaml"
+under_load local_ vm up -f "$work/vm.yaml" --timeout 3m
+under_load wait_until "record.secondary.token != $secondary and .status.phase == \"Protected\""
+time_answers 0
+under_load local_ vm failover
+store_while fewer_than $((records + 20))
+done_ "the same connection continues after a failover"
 
 step "Shut the guest down, and check its disk"
 local_ vm status

@@ -56,7 +56,7 @@ internal sealed partial class Keeper
         {
             KeeperStep.GoLive or KeeperStep.Supervise => SuperviseAsync(lockstep.Monitor, token),
             KeeperStep.PressPowerButton => PressPowerButtonAsync(lockstep.Monitor, token),
-            KeeperStep.Listen => ListenAsync(lockstep, token),
+            KeeperStep.Listen => ListenAsync(lockstep, current, token),
             KeeperStep.WaitForPrimary => WaitForPrimaryAsync(lockstep, token),
             KeeperStep.BeginProtection => BeginProtectionAsync(lockstep, current, token),
             KeeperStep.WatchCopy => WatchCopyAsync(lockstep, token),
@@ -151,10 +151,10 @@ internal sealed partial class Keeper
         return "the VM is paused, because the pool of a disk is full";
     }
 
-    private async Task ListenAsync(Lockstep lockstep, CancellationToken token)
+    private async Task ListenAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
     {
         qemu.RequireLockstep();
-        VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, token);
+        VmEndpoint endpoint = await lockstep.ListenAsync(options.Address, current.ComparePackets, token);
         Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
 
@@ -168,11 +168,13 @@ internal sealed partial class Keeper
 
     private async Task BeginProtectionAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
     {
-        Enter(VmState.Copying, change: state => state with { SecondaryToken = current.Secondary.Token });
+        Enter(
+            VmState.Copying,
+            change: state => state with { SecondaryToken = current.Secondary.Token, ComparesPackets = current.ComparePackets });
         qemu.ForgetLockstep();
         appliedInterval = current.CheckpointInterval.ToTimeSpan();
         await Networks.DropUnheldFramesAsync(token);
-        await lockstep.ProtectAsync(current.Secondary, appliedInterval, token);
+        await lockstep.ProtectAsync(current.Secondary, appliedInterval, current.ComparePackets, token);
     }
 
     private async Task WatchCopyAsync(Lockstep lockstep, CancellationToken token)
@@ -202,6 +204,11 @@ internal sealed partial class Keeper
         if (own.IsSecondary || current.Goal != VmGoal.Protect)
         {
             return;
+        }
+
+        if (own.ComparesPackets != current.ComparePackets)
+        {
+            throw new IOException("the lockstep began with another setting of protection.comparePackets");
         }
 
         if (Networks.HasLostBridge || qemu.HasDiskError)

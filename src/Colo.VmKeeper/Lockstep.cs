@@ -9,7 +9,7 @@ namespace Colo.VmKeeper;
 
 /// <summary>
 /// The QMP commands of QEMU's COLO. The primary connects to the secondary three times, each with TLS: to send its memory, to mirror the
-/// packets that the guest receives, and to get the secondary's answers, which it compares with its own.
+/// packets that the guest receives, and to get the secondary's answers, which it may compare with its own.
 /// </summary>
 internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory directory)
 {
@@ -25,6 +25,12 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>QEMU's default of 128 MiB/s would only make the copy longer.</summary>
     private const long CopyBytesPerSecond = 10L << 30;
 
+    /// <summary>Without a comparison, a packet causes a checkpoint after this time, or at most twice that.</summary>
+    private const int HoldMilliseconds = 10;
+
+    /// <summary>Longer than any interval of checkpoints.</summary>
+    private const int NeverMilliseconds = 3_600_000;
+
     /// <summary>auto-converge slows down a guest that changes its memory faster than it is copied.</summary>
     private static readonly string[] Capabilities = ["return-path", "x-colo", "auto-converge", "pause-before-switchover", "events"];
 
@@ -37,7 +43,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     public QmpClient Monitor => monitor;
 
     /// <summary>On the secondary.</summary>
-    public async Task<VmEndpoint> ListenAsync(string address, CancellationToken token)
+    public async Task<VmEndpoint> ListenAsync(string address, bool comparesPackets, CancellationToken token)
     {
         VmEndpoint endpoint = new() { Address = address, Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true) };
         await PrepareMigrationAsync(endpoint.Key, "server", token);
@@ -56,7 +62,11 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             await AddFilterAsync("filter-redirector", $"{Pair}to-primary{i}", i, "rx", ("outdev", $"{Peer}output{i}"), token);
 
             // The two guests choose different TCP sequence numbers. The rewriter stays after a takeover, for the open connections.
-            await AddObjectAsync("filter-rewriter", $"rewriter{i}", new() { ["netdev"] = $"net{i}", ["queue"] = "all" }, token);
+            // Without a comparison, a client sees only the numbers that a checkpoint has copied.
+            if (comparesPackets)
+            {
+                await AddObjectAsync("filter-rewriter", $"rewriter{i}", new() { ["netdev"] = $"net{i}", ["queue"] = "all" }, token);
+            }
         }
 
         await monitor.RunAsync("migrate-incoming", new() { ["uri"] = UriOf(address, 0) }, token);
@@ -66,7 +76,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     }
 
     /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
-    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
+    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, bool comparesPackets, CancellationToken token)
     {
         if (!IPAddress.TryParse(secondary.Address, out _) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
             || secondary.Key.Length != 2 * KeyBytes || !secondary.Key.All(char.IsAsciiHexDigit))
@@ -91,7 +101,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ConnectTimeout, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
-            await AddComparisonAsync(i, token);
+            await AddComparisonAsync(i, comparesPackets, token);
         }
 
         await monitor.RunAsync("migrate", new() { ["uri"] = UriOf(secondary.Address, secondary.MigrationPort) }, token);
@@ -199,7 +209,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await monitor.RunAsync("migrate-set-parameters", new() { ["tls-creds"] = Key, ["max-bandwidth"] = CopyBytesPerSecond }, token);
     }
 
-    private async Task AddComparisonAsync(int i, CancellationToken token)
+    private async Task AddComparisonAsync(int i, bool comparesPackets, CancellationToken token)
     {
         // The comparison is no filter. Two local sockets lead the guest's packets to it and back.
         foreach (string name in (string[])[$"held{i}", $"released{i}"])
@@ -216,7 +226,36 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["outdev"] = $"{Pair}released{i}-client",
             ["iothread"] = $"{Pair}thread{i}",
         };
+        if (!comparesPackets)
+        {
+            // A comparison releases nothing while its secondary is silent. It requests a checkpoint instead, which releases everything.
+            compare["secondary_in"] = await AddSilentSocketAsync($"silent{i}", token);
+            (compare["compare_timeout"], compare["expired_scan_cycle"]) = (HoldMilliseconds, HoldMilliseconds);
+            await DiscardOutputOfSecondaryAsync(i, token);
+        }
+
         await AddObjectAsync("colo-compare", $"{Pair}compare{i}", compare, token);
+    }
+
+    /// <summary>The secondary VM would block if its packets were not read. A comparison without a primary drops them.</summary>
+    private async Task DiscardOutputOfSecondaryAsync(int i, CancellationToken token)
+    {
+        JsonObject sink = new()
+        {
+            ["primary_in"] = await AddSilentSocketAsync($"sink-in{i}", token),
+            ["secondary_in"] = $"{Peer}output{i}",
+            ["outdev"] = await AddSilentSocketAsync($"sink-out{i}", token),
+            ["iothread"] = $"{Pair}thread{i}",
+            ["compare_timeout"] = NeverMilliseconds,
+        };
+        await AddObjectAsync("colo-compare", $"{Pair}compare-sink{i}", sink, token);
+    }
+
+    /// <returns>The ID of a socket to which nothing connects.</returns>
+    private async Task<string> AddSilentSocketAsync(string name, CancellationToken token)
+    {
+        await AddSocketAsync(Pair + name, Unix(name), new() { ["server"] = true, ["wait"] = false }, token);
+        return Pair + name;
     }
 
     /// <summary>

@@ -90,9 +90,15 @@ public sealed record ProtectionSpec
     /// <summary>If true, a VM of mode Lockstep runs without its secondary VM. It is restarted if its node is lost.</summary>
     public bool Suspended { get; init; }
 
-    /// <summary>Longest time between two checkpoints in mode Lockstep. If the two VMs answer differently, one is taken at once.</summary>
+    /// <summary>Longest time between two checkpoints in mode Lockstep. A packet that the guest sends causes one sooner.</summary>
     [Bounds(Min = "10ms", Max = "1m")]
     public Duration CheckpointInterval { get; init; } = Duration.FromSeconds(1);
+
+    /// <summary>
+    /// If true, a packet leaves without a checkpoint if both VMs have sent it. That is faster, but QEMU does not compare some answers to a
+    /// client that reuses its port, so a failover can lose writes that they confirmed. A change replaces the secondary VM.
+    /// </summary>
+    public bool ComparePackets { get; init; }
 
     /// <summary>
     /// Time for which the secondary VM may be silent before the primary VM continues without it. The loss of the primary's node is decided

@@ -132,6 +132,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Secondary = secondary is null ? null : new(secondary) { Token = record.Secondary!.Token },
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
+                ComparePackets = input.Spec.Protection.ComparePackets,
             };
             if (links.TryGetValue(instance.Token, out KeeperLink? link))
             {
