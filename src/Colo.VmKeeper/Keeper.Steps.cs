@@ -229,7 +229,13 @@ internal sealed partial class Keeper
         }
         else if (Stopwatch.GetElapsedTime(progressAt) > limit)
         {
-            throw new IOException($"no checkpoint has completed for {new Duration(limit)}");
+            if (!await lockstep.IsFrozenAsync(current.HeartbeatTimeout.ToTimeSpan(), token))
+            {
+                throw new IOException($"no checkpoint has completed for {new Duration(limit)}");
+            }
+
+            // Isolated would blame the secondary, which is needed for the takeover.
+            await DisconnectAndEnterAsync(VmState.Failed, "QEMU is frozen");
         }
     }
 

@@ -114,14 +114,19 @@ internal sealed partial class Keeper
             return;
         }
 
-        // The other VM may take over. This one must then not answer ARP or IPv6, which the lockstep does not hold, with the same address.
+        await DisconnectAndEnterAsync(KeeperPolicy.AfterFailure(step), reason);
+    }
+
+    private async Task DisconnectAndEnterAsync(VmState state, string reason)
+    {
+        // The other VM may take over. This one must then not answer ARP, which the lockstep does not hold, with the same address.
         if (own is { IsSecondary: false, State: not (VmState.Idle or VmState.Copying) })
         {
             isConnected = false;
             await Task.WhenAny(Networks.DisconnectAsync());
         }
 
-        Enter(KeeperPolicy.AfterFailure(step), reason);
+        Enter(state, reason);
     }
 
     private async Task ServeAsync(Socket listener, CancellationToken stop)

@@ -110,6 +110,20 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     public Task SetIntervalAsync(TimeSpan interval, CancellationToken token) =>
         monitor.RunAsync("migrate-set-parameters", new() { ["x-checkpoint-delay"] = (long)interval.TotalMilliseconds }, token);
 
+    /// <summary>The command is out of band, so QEMU answers it also while it waits for the other VM or for a disk.</summary>
+    public async Task<bool> IsFrozenAsync(TimeSpan timeout, CancellationToken token)
+    {
+        try
+        {
+            await monitor.RunOutOfBandAsync("query-yank", null, token).WaitAsync(timeout, token);
+            return false;
+        }
+        catch (Exception e) when (e is TimeoutException || e.InnerException is TimeoutException)
+        {
+            return true;
+        }
+    }
+
     /// <summary>True once both VMs run from the same state. Each resumes only after the disks' first checkpoint.</summary>
     public async Task<bool> HasBegunAsync(CancellationToken token) =>
         await IsInColoAsync(token) && (await monitor.RunAsync("query-status", null, token))["running"].IsTrue;

@@ -44,8 +44,9 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     }
 
     /// <summary>Does not wait for the VM. A secondary VM that is killed is noticed at once, so its timeout can be long.</summary>
-    public async Task ApplyAsync(string protection, string networks = "[]")
+    public async Task ApplyAsync(string protection, string networks = "[]", string? heartbeatTimeout = null)
     {
+        heartbeatTimeout ??= protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : "3s";
         await File.WriteAllTextAsync(PathOf("vm.yaml"),
             $$"""
             apiVersion: colo.dev/v1alpha1
@@ -55,7 +56,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
               memory: 16Mi
               disks: [{name: boot, volume: boot}]
               networks: {{networks}}
-              protection: {heartbeatTimeout: {{(protection.Contains("Lockstep", StringComparison.Ordinal) ? "30s" : "3s")}}, {{protection}}}
+              protection: {heartbeatTimeout: {{heartbeatTimeout}}, {{protection}}}
             """);
         await using RunningTool up = Start("vm", "up", "-f", PathOf("vm.yaml"));
         await Eventually.TrueAsync(
@@ -109,6 +110,9 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     public async Task SignalKeeperAsync(VmInstance instance, string signal) =>
         (await Tool.RunAsync("/bin/kill", "-" + signal, $"{ProcessesOf(instance).Pids.Last()}")).EnsureSuccess();
+
+    public async Task FreezeQemuAsync(VmInstance instance) =>
+        (await Tool.RunAsync("/bin/kill", "-STOP", "--", $"-{ProcessesOf(instance).Pids.First()}")).EnsureSuccess();
 
     /// <summary>Runs `coloctl local`, and requires that it succeeds.</summary>
     public async Task<string> RunAsync(params string[] arguments)

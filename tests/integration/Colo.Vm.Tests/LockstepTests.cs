@@ -85,6 +85,21 @@ public sealed class LockstepTests
         await RequireTakeoverAsync(vm, secondary);
     }
 
+    [Fact, Trait("Run", "faults")]
+    public async Task The_secondary_takes_over_from_a_frozen_qemu()
+    {
+        await using LocalVmUnderTest vm = await LocalVmUnderTest.StartAsync(Lockstep);
+        await vm.UntilProtectedAsync();
+        VmInstance secondary = vm.Secondary;
+
+        await vm.FreezeQemuAsync(vm.Primary);
+        await vm.ApplyAsync(Lockstep, heartbeatTimeout: "5s");
+
+        await vm.UntilAsync(status => status.Record.Secondary?.Token != secondary.Token, "the lockstep has ended");
+        vm.Status.Record.Primary.ShouldNotBeNull().Token.ShouldBe(secondary.Token, vm.Status.Message);
+        await RequireTakeoverAsync(vm, secondary);
+    }
+
     [Theory, Trait("Run", "faults")]
     [InlineData("the network lan is not available", "", "[{name: lan, bridge: missing}]")]
     [InlineData("cannot set up guest memory", """[[ $* != *-incoming* ]] || set -- "${@/16777216B/900T}" -cpu qemu64,phys-bits=52""", "[]")]
