@@ -26,6 +26,9 @@ public sealed class ReleaseTests
         (await DataAsync(cluster, "colo-operator-operator-tls")).ShouldNotBe(issued);
         await ShouldBeUsableAsync(cluster);
 
+        ToolResult moved = await cluster.InstallAsync("upgrade", "--set", "agent.runDirectory=/run/elsewhere");
+        moved.Error.ShouldContain("a change of agent.runDirectory ends the I/O of all pods");
+
         await cluster.Admin.ApplyAsync(
             """
             apiVersion: colo.dev/v1alpha1
