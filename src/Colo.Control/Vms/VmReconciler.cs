@@ -91,7 +91,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             Request = request,
             IsDeleted = vm.Metadata.DeletionTimestamp is not null,
             Image = host.Image,
-            Obstacle = record.Primary is null ? host.ObstacleTo(vm.Spec) : null,
+            Obstacle = host.ObstacleTo(vm.Spec),
             AcceptsVms = host.AcceptsVms,
         };
 
