@@ -15,7 +15,7 @@ internal sealed partial class Keeper
     private long seenCheckpoints;
     private TimeSpan appliedInterval;
 
-    /// <summary>False after a restart of the keeper, which then connects the networks again.</summary>
+    /// <summary>False after a lockstep or a restart of the keeper, which then connects the networks again.</summary>
     private bool isConnected;
 
     private VmMachine Machine => field ??= VolumeDocument.FromJson<VmMachine>(options.Machine);
@@ -168,13 +168,13 @@ internal sealed partial class Keeper
 
     private async Task BeginProtectionAsync(Lockstep lockstep, VmOrder current, CancellationToken token)
     {
+        VmEndpoint secondary = current.Secondary;
         Enter(
-            VmState.Copying,
-            change: state => state with { SecondaryToken = current.Secondary.Token, ComparesPackets = current.ComparePackets });
+            VmState.Copying, change: state => state with { SecondaryToken = secondary.Token, ComparesPackets = secondary.ComparesPackets });
         qemu.ForgetLockstep();
         appliedInterval = current.CheckpointInterval.ToTimeSpan();
         await Networks.DropUnheldFramesAsync(token);
-        await lockstep.ProtectAsync(current.Secondary, appliedInterval, current.ComparePackets, token);
+        await lockstep.ProtectAsync(secondary, appliedInterval, token);
     }
 
     private async Task WatchCopyAsync(Lockstep lockstep, CancellationToken token)
@@ -246,7 +246,9 @@ internal sealed partial class Keeper
         // The packets that were held leave in a moment. If this fails, the next step reports it.
         await Task.WhenAny(isConnected ? Task.CompletedTask : Networks.ConnectAsync(token));
         await lockstep.ContinueAsPrimaryAsync(token);
-        await Networks.PassAllFramesAsync(token);
+
+        // The next step removes the filters of the taps, and retries if that fails.
+        isConnected = false;
         Enter(VmState.Running);
     }
 

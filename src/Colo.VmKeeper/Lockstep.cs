@@ -34,6 +34,8 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     /// <summary>auto-converge slows down a guest that changes its memory faster than it is copied.</summary>
     private static readonly string[] Capabilities = ["return-path", "x-colo", "auto-converge", "pause-before-switchover", "events"];
 
+    /// <summary>Leaves room for a busy node.</summary>
+    private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(5 * HoldMilliseconds);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
@@ -46,6 +48,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     public async Task<VmEndpoint> ListenAsync(string address, bool comparesPackets, CancellationToken token)
     {
         VmEndpoint endpoint = new() { Address = address, Key = RandomNumberGenerator.GetHexString(2 * KeyBytes, lowercase: true) };
+        endpoint.ComparesPackets = comparesPackets;
         await PrepareMigrationAsync(endpoint.Key, "server", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
@@ -76,7 +79,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
     }
 
     /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
-    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, bool comparesPackets, CancellationToken token)
+    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
     {
         if (!IPAddress.TryParse(secondary.Address, out _) || secondary.PacketPorts.Count != 2 * machine.Networks.Count
             || secondary.Key.Length != 2 * KeyBytes || !secondary.Key.All(char.IsAsciiHexDigit))
@@ -101,7 +104,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ConnectTimeout, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
-            await AddComparisonAsync(i, comparesPackets, token);
+            await AddComparisonAsync(i, secondary.ComparesPackets, token);
         }
 
         await monitor.RunAsync("migrate", new() { ["uri"] = UriOf(secondary.Address, secondary.MigrationPort) }, token);
@@ -159,6 +162,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await CutConnectionsAsync(token);
 
         // The comparison releases the packets that it holds, so it goes before the filters.
+        await StopScansAsync(token);
         await RemoveObjectsAsync(Pair + "compare", token);
         await RemoveObjectsAsync(Pair + "filter", token);
         bool hasLeftColo = false;
@@ -261,6 +265,7 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
             ["outdev"] = await AddSilentSocketAsync($"sink-out{i}", token),
             ["iothread"] = $"{Pair}thread{i}",
             ["compare_timeout"] = NeverMilliseconds,
+            ["expired_scan_cycle"] = NeverMilliseconds,
         };
         await AddObjectAsync("colo-compare", $"{Pair}compare-sink{i}", sink, token);
     }
@@ -302,6 +307,21 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
                 }
             }
         }
+    }
+
+    /// <summary>
+    /// QEMU frees the timer of a comparison without waiting for a scan that runs, and could crash then. The new cycle applies after the
+    /// next scan, and QEMU does not report that one.
+    /// </summary>
+    private async Task StopScansAsync(CancellationToken token)
+    {
+        for (int i = 0; i < machine.Networks.Count; i++)
+        {
+            JsonObject cycle = new() { ["path"] = $"{Pair}compare{i}", ["property"] = "expired_scan_cycle", ["value"] = NeverMilliseconds };
+            await TryAsync("qom-set", cycle, token);
+        }
+
+        await Task.Delay(LastScanTime, token);
     }
 
     private async Task CleanUpAsync(CancellationToken token)

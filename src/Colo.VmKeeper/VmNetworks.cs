@@ -34,6 +34,7 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
         }
     });
 
+    /// <summary>Call this only for a VM without a secondary. It also removes the filters of a lockstep.</summary>
     /// <exception cref="IOException">A network is missing. The others are connected.</exception>
     public async Task ConnectAsync(CancellationToken token)
     {
@@ -43,33 +44,34 @@ internal sealed class VmNetworks(VmMachine machine, string vmUid, long instanceT
         }
 
         // A bridge takes the lowest address of its ports as its own. The high address of the tap leaves that as it is.
-        await ForEachAsync((network, index) =>
-            IpAsync($"link set dev {TapOf(index)} address fe{network.Mac![2..]} master {BridgeOf(index)} up", token));
+        await ForEachAsync(async (network, index) =>
+        {
+            await IpAsync($"link set dev {TapOf(index)} address fe{network.Mac![2..]} master {BridgeOf(index)} up", token);
+            await RemoveFiltersAsync(index, token);
+        });
     }
 
     public Task DisconnectAsync() => ForEachAsync((_, index) => IpAsync($"link set dev {TapOf(index)} down", CancellationToken.None));
 
     /// <summary>QEMU holds only IPv4. Any other answer could confirm a write that the secondary VM has not made.</summary>
     /// <exception cref="IOException">The kernel lacks the filters.</exception>
-    public async Task DropUnheldFramesAsync(CancellationToken token)
+    public Task DropUnheldFramesAsync(CancellationToken token) => ForEachAsync(async (_, index) =>
     {
-        await PassAllFramesAsync(token);
-        await ForEachAsync(async (_, index) =>
+        await RemoveFiltersAsync(index, token);
+        await Tool.RunAsync("tc", ["qdisc", "add", "dev", TapOf(index), "ingress"], token);
+        foreach ((int at, (string protocol, int verdict)) in LockstepFilters.Index())
         {
-            await Tool.RunAsync("tc", ["qdisc", "add", "dev", TapOf(index), "ingress"], token);
-            foreach ((int at, (string protocol, int verdict)) in LockstepFilters.Index())
-            {
-                string filter = $"filter add dev {TapOf(index)} ingress prio {at + 1} protocol {protocol} bpf direct-action bytecode";
-                await Tool.RunAsync("tc", [.. filter.Split(' '), $"1,6 0 0 {verdict}"], token);
-            }
-        });
-    }
+            string filter = $"filter add dev {TapOf(index)} ingress prio {at + 1} protocol {protocol} bpf direct-action bytecode";
+            await Tool.RunAsync("tc", [.. filter.Split(' '), $"1,6 0 0 {verdict}"], token);
+        }
+    });
 
-    /// <summary>Ignores errors, because the command fails if there are no filters.</summary>
-    public async Task PassAllFramesAsync(CancellationToken token)
+    private async Task RemoveFiltersAsync(int index, CancellationToken token)
     {
-        await Task.WhenAny(ForEachAsync((_, index) => Tool.RunAsync("tc", ["qdisc", "del", "dev", TapOf(index), "ingress"], token)));
-        token.ThrowIfCancellationRequested();
+        if ((await Tool.RunAsync("tc", ["qdisc", "show", "dev", TapOf(index)], token)).Contains("qdisc ingress", StringComparison.Ordinal))
+        {
+            await Tool.RunAsync("tc", ["qdisc", "del", "dev", TapOf(index), "ingress"], token);
+        }
     }
 
     private static Task<string> IpAsync(string arguments, CancellationToken token) => Tool.RunAsync("ip", arguments.Split(' '), token);

@@ -384,7 +384,7 @@ public static class VmPlanner
                         "StartingSecondary", $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
                 : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
                     ? NotProtected("SecondarySilent", $"the secondary VM on {secondary.Node} is not in lockstep")
-                : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}");
+                : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}. It can send only IPv4 and ARP");
         }
 
         VmPlan plan = PlaceSecondary(input, node);
