@@ -260,7 +260,7 @@ internal sealed partial class Keeper
     {
         Enter(VmState.Separating);
         long start = Stopwatch.GetTimestamp();
-        await lockstep.ContinueAsSecondaryAsync(token);
+        await lockstep.ContinueAsSecondaryAsync(qemu, token);
         TimeSpan left = Stopwatch.GetElapsedTime(start);
         await Disks.TakeOverAsync(token);
         log.TookOver(left.TotalMilliseconds, (Stopwatch.GetElapsedTime(start) - left).TotalMilliseconds);

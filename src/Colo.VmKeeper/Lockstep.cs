@@ -40,6 +40,9 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
 
     /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromMinutes(2);
+
+    /// <summary>A keeper that has restarted may have missed the event, and QEMU has no query for it. The disks wait 30 s.</summary>
+    private static readonly TimeSpan ThreadEndTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(5);
 
     public QmpClient Monitor => monitor;
@@ -186,12 +189,28 @@ internal sealed class Lockstep(QmpClient monitor, VmMachine machine, VmDirectory
         await CleanUpAsync(token);
     }
 
-    /// <summary>Can be repeated. While QEMU loads a checkpoint, it postpones the request.</summary>
-    public async Task ContinueAsSecondaryAsync(CancellationToken token)
+    /// <summary>
+    /// Can be repeated. QEMU's failover turns the triggers off, but does not keep its COLO thread from loading a checkpoint that has
+    /// arrived. The memory would then be newer than the disks. So that thread must end first, which the cut connection causes.
+    /// </summary>
+    /// <exception cref="IOException">The thread has ended only after the failover.</exception>
+    public async Task ContinueAsSecondaryAsync(QemuProcess qemu, CancellationToken token)
     {
         await CutConnectionsAsync(token);
+        long start = Stopwatch.GetTimestamp();
+        while (!qemu.HasLostLockstep && await IsInColoAsync(token) && Stopwatch.GetElapsedTime(start) < ThreadEndTimeout)
+        {
+            await Task.Delay(Poll, token);
+        }
+
+        // After a failover, QEMU answers only when the thread has ended and has sent its event.
         await TryAsync("x-colo-lost-heartbeat", null, token);
         await UntilAsync(async () => !await IsInColoAsync(token), LeaveTimeout, "QEMU does not leave the lockstep", token);
+        if (qemu.WasLockstepInterrupted)
+        {
+            throw new IOException("QEMU may have loaded a checkpoint during the takeover, so its memory may not match the disks");
+        }
+
         await CleanUpAsync(token);
     }
 

@@ -46,6 +46,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
 
     public bool HasLostLockstep => hasLostLockstep;
 
+    /// <summary>The COLO thread still ran when a failover was requested.</summary>
+    public bool WasLockstepInterrupted { get; private set; }
+
     /// <summary>A request has failed since the lockstep began.</summary>
     public bool HasDiskError { get; private set; }
 
@@ -204,6 +207,9 @@ internal sealed class QemuProcess(KeeperOptions options, VmDirectory directory) 
             case "COLO_EXIT" when reason.OptionalText == "error":
                 hasLostLockstep = true;
                 Announce();
+                break;
+            case "COLO_EXIT":
+                WasLockstepInterrupted = true;
                 break;
             case "BLOCK_IO_ERROR":
                 HasDiskError = true;

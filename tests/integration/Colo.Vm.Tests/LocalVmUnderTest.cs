@@ -111,8 +111,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public async Task SignalKeeperAsync(VmInstance instance, string signal) =>
         (await Tool.RunAsync("/bin/kill", "-" + signal, $"{ProcessesOf(instance).Pids.Last()}")).EnsureSuccess();
 
-    public async Task FreezeQemuAsync(VmInstance instance) =>
-        (await Tool.RunAsync("/bin/kill", "-STOP", "--", $"-{ProcessesOf(instance).Pids.First()}")).EnsureSuccess();
+    public string QemuPidOf(VmInstance instance) => File.ReadAllText(Path.Combine(ProcessesOf(instance).Files.Qemu, "pid")).Trim();
 
     /// <summary>Runs `coloctl local`, and requires that it succeeds.</summary>
     public async Task<string> RunAsync(params string[] arguments)
@@ -132,7 +131,7 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
 
     private async Task CreateAsync(string changeArguments, FailoverMode policy)
     {
-        await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
+        await File.WriteAllTextAsync(PathOf("qemu"), $"#!/bin/bash\necho $$ >pid\n{changeArguments}\nexec '{await Qemu.Value}' \"$@\"\n");
         await File.WriteAllTextAsync(PathOf("volume.yaml"),
             $$"""
             apiVersion: colo.dev/v1alpha1

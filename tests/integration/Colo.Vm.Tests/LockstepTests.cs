@@ -1,5 +1,6 @@
 using System.Globalization;
 using Colo.Contracts;
+using Colo.Testing;
 
 namespace Colo.Vm.Tests;
 
@@ -92,7 +93,7 @@ public sealed class LockstepTests
         await vm.UntilProtectedAsync();
         VmInstance secondary = vm.Secondary;
 
-        await vm.FreezeQemuAsync(vm.Primary);
+        (await Tool.RunAsync("/bin/kill", "-STOP", vm.QemuPidOf(vm.Primary))).EnsureSuccess();
         await vm.ApplyAsync(Lockstep, heartbeatTimeout: "5s");
 
         await vm.UntilAsync(status => status.Record.Secondary?.Token != secondary.Token, "the lockstep has ended");
