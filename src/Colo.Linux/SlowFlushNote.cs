@@ -1,23 +1,44 @@
+using Microsoft.Win32.SafeHandles;
+
 namespace Colo.Linux;
 
 /// <summary>
 /// A file that exists while a flush takes longer than usual, and after one that failed. If written data is lost, Linux reports it once,
 /// to the flush that is waiting. If that process is dead by then, the next one learns of the possible loss from this file. It must be on
-/// a tmpfs, because a disk that hangs could not store it.
+/// a tmpfs, because a disk that hangs could not store it. A second file exists during every flush, because a disk can also fail at once.
 /// </summary>
 /// <param name="path">If its directory is missing, no file is written.</param>
 public sealed class SlowFlushNote(string path)
 {
-    /// <summary>A disk retries for longer than this before it fails a write. Ordinary flushes are faster and create no file.</summary>
+    /// <summary>Most disks retry for longer than this before they fail a write. Ordinary flushes are faster.</summary>
     private static readonly TimeSpan SlowThreshold = TimeSpan.FromMilliseconds(300);
 
     private readonly Lock gate = new();
+    private readonly string runningPath = path + ".running";
     private int slow;
+    private int running;
 
     public string Path => path;
 
     /// <summary>The file is empty if a flush was only slow.</summary>
     public bool HasFailed => new FileInfo(path) is { Exists: true, Length: > 0 };
+
+    /// <summary>
+    /// Call this before the disk is opened. If a former process died in a fast flush, its note stays only if the file system reports a
+    /// failed writeback. Otherwise every crash under load would count as a loss.
+    /// </summary>
+    public void CheckInterruptedFlush(string disk)
+    {
+        if (File.Exists(runningPath) && !File.Exists(path))
+        {
+            // The check consumes the error, so the note comes first.
+            File.Move(runningPath, path);
+            if (!WritebackErrors.ExistOn(disk))
+            {
+                File.Delete(path);
+            }
+        }
+    }
 
     /// <summary>
     /// If a former process left the file, drops the disk's page cache and deletes the file. Pages whose writeback failed look clean. A
@@ -33,31 +54,44 @@ public sealed class SlowFlushNote(string path)
             if (hasNewLoss)
             {
                 // This sync has consumed the error. The next open learns of it from the file.
-                Change(0, hasFailed: true);
+                Count(path, ref slow, 0, hasFailed: true);
                 throw new IOException("the disk failed to write its cached data. It must be opened again");
             }
 
+            File.Delete(runningPath);
             File.Delete(path);
         }
     }
 
-    internal Flush Begin() => new(this);
-
-    private void Change(int by, bool hasFailed = false)
+    internal Flush Begin()
     {
-        int before = slow;
-        slow += by;
+        lock (gate)
+        {
+            Count(runningPath, ref running, 1);
+        }
+
+        return new(this);
+    }
+
+    /// <summary>The file exists while the count is above zero.</summary>
+    private static void Count(string file, ref int count, int by, bool hasFailed = false)
+    {
+        int before = count;
+        count += by;
         try
         {
-            if (hasFailed || (before == 0 && slow > 0))
+            if (hasFailed || (before == 0 && count > 0))
             {
-                // A hole needs no space in the tmpfs.
-                using FileStream file = File.Create(path);
-                file.SetLength(hasFailed ? 1 : 0);
+                using SafeFileHandle handle = File.OpenHandle(file, FileMode.Create, FileAccess.Write, FileShare.ReadWrite);
+                if (hasFailed)
+                {
+                    // A hole needs no space in the tmpfs.
+                    RandomAccess.SetLength(handle, 1);
+                }
             }
-            else if (before > 0 && slow == 0)
+            else if (before > 0 && count == 0)
             {
-                File.Delete(path);
+                File.Delete(file);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -88,12 +122,14 @@ public sealed class SlowFlushNote(string path)
                 hasEnded = true;
                 if (hasLost)
                 {
-                    note.Change(1, hasFailed: true);
+                    Count(note.Path, ref note.slow, 1, hasFailed: true);
                 }
                 else if (isNoted)
                 {
-                    note.Change(-1);
+                    Count(note.Path, ref note.slow, -1);
                 }
+
+                Count(note.runningPath, ref note.running, -1);
             }
         }
 
@@ -104,7 +140,7 @@ public sealed class SlowFlushNote(string path)
                 if (!hasEnded && !isNoted)
                 {
                     isNoted = true;
-                    note.Change(1);
+                    Count(note.Path, ref note.slow, 1);
                 }
             }
         }

@@ -96,6 +96,34 @@ public sealed class ThinPoolTests : IAsyncLifetime
         File.Exists(marker).ShouldBeFalse();
     }
 
+    /// <summary>dd plays the process that dies when its flush has got the error.</summary>
+    [Fact]
+    public async Task A_fast_flush_that_was_interrupted_counts_as_a_loss_only_after_a_failed_writeback()
+    {
+        string disk = Path.Combine(Pool, "disk.raw");
+        await RawFile.Create(disk, Block).DisposeAsync();
+        IsLostAfterInterruptedFlush("healthy").ShouldBeFalse();
+
+        await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
+        (await Tool.RunAsync("dd", "if=/dev/urandom", $"of={disk}", "bs=1M", "count=1", "conv=notrunc,fdatasync")).ExitCode.ShouldBe(1);
+        File.Delete(Ballast);
+
+        IsLostAfterInterruptedFlush("first").ShouldBeTrue();
+        IsLostAfterInterruptedFlush("second").ShouldBeTrue("Linux reports the error once, but it may concern each volume of the pool");
+
+        bool IsLostAfterInterruptedFlush(string volume)
+        {
+            // The dead process has left the files that existed at the start of its flush.
+            SlowFlushNote dead = new(directory.File("dead")), next = new(directory.File(volume));
+            SlowFlushNote.Flush flush = dead.Begin();
+            File.Copy(dead.Path + ".running", next.Path + ".running");
+            flush.End(hasLost: false);
+
+            next.CheckInterruptedFlush(disk);
+            return File.Exists(next.Path);
+        }
+    }
+
     private async Task<BlockStatus> WriteAndFlushAsync(byte[] content)
     {
         await using RawFile file = RawFile.Open(Path.Combine(Pool, "disk.raw"));

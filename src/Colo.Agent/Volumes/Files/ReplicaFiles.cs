@@ -127,6 +127,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string CacheLife(StoredReplica last)
     {
+        new SlowFlushNote(SlowFlush).CheckInterruptedFlush(Disk);
+        new SlowFlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
         bool wasMarked = CacheMark.IsSet(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
             && (last.Clean || (wasMarked && !Paths.Exists(SlowFlush) && !Paths.Exists(SlowMapFlush)));
