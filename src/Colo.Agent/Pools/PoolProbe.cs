@@ -87,6 +87,12 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
     internal static void Write(string directory)
     {
         string path = Path.Combine(directory, FileName);
+        if (TryRead(path) is null)
+        {
+            // A write of a part of a bad block fails too.
+            File.Delete(path);
+        }
+
         string former = LastOfFormerBoot(directory)?.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture) ?? "";
         using FileStream file = new(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
         file.Write(Encoding.ASCII.GetBytes($"{BootId.Current} {former,20} {Stopwatch.GetTimestamp(),20}\n"));
@@ -97,9 +103,8 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
     internal static DateTimeOffset? LastOfFormerBoot(string directory)
     {
         string path = Path.Combine(directory, FileName);
-        if (!File.Exists(path)
-            || File.ReadAllText(path).Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
-                is not [var boot, .. var rest])
+        if (TryRead(path)?.Split(' ', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+            is not [var boot, .. var rest])
         {
             return null;
         }
@@ -108,6 +113,19 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
             : rest is [var former, _] && long.TryParse(former, NumberStyles.None, CultureInfo.InvariantCulture, out long time)
                 ? DateTimeOffset.FromUnixTimeMilliseconds(time)
             : null;
+    }
+
+    /// <returns>Null if the file is unreadable.</returns>
+    private static string? TryRead(string path)
+    {
+        try
+        {
+            return File.Exists(path) ? File.ReadAllText(path) : "";
+        }
+        catch (IOException)
+        {
+            return null;
+        }
     }
 
     private static PoolHealth Probe(string name, string directory)

@@ -1,5 +1,7 @@
+using Colo.Agent.Pools;
 using Colo.Contracts;
 using Colo.Testing;
+using Colo.Testing.Disks;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -56,6 +58,18 @@ public class HungDiskTests
         await pair.B.StartAsync();
         (await pair.B.StatusAsync(uid)).Generation.ShouldNotBe(before);
         File.Exists(note).ShouldBeFalse();
+    }
+
+    [Fact]
+    public async Task A_bad_block_in_the_probe_file_does_not_fail_the_pool()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        await using FaultyDisk disk = await FaultyDisk.CreateAsync(directory.File("disk"), "colo-test", canFail: true);
+        PoolProbe.Write(disk.Directory);
+        disk.BreakFile(Path.Combine(disk.Directory, ".probe"));
+
+        PoolProbe.LastOfFormerBoot(disk.Directory).ShouldBeNull();
+        Should.NotThrow(() => PoolProbe.Write(disk.Directory));
     }
 
     [Fact]
