@@ -76,11 +76,13 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact]
     public async Task A_standby_that_outlives_a_restore_does_not_create_a_used_volume_again()
     {
-        await HostNodesAsync("x", "y");
         AgentUnderTest[] holders = [await Cluster.AddNodeAsync("a"), await Cluster.AddNodeAsync("b")];
         OperatorProcess first = StartCandidate("first");
         await LeaderIsAsync("first");
-        await ProtectedVolumeAsync($"size: 16Mi, placement: {{primaryNode: {holders[0].Node}, secondaryNode: {holders[1].Node}}}");
+        await ProtectedVolumeAsync("size: 16Mi");
+
+        // These nodes come later, so that the volume cannot be placed on them.
+        await HostNodesAsync("x", "y");
         OperatorProcess second = StartCandidate("second");
         await Eventually.TrueAsync(async () => await ReadyAsync(second), "a standby is ready");
 
