@@ -73,17 +73,20 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
 
         long call = Begin();
         SlowFlushNote.Flush? noted = slowFlush?.Begin();
-        BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
+        BlockStatus status = descriptor.WriteThrough(offsetBytes, source, out int done);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);
             return End(call, status);
         }
 
-        // A plain write shows whether the write was rejected (nothing is lost) or its sync failed (earlier pages may be lost). It must not
-        // reuse pages whose writeback has failed (see RawFile.DisposeAsync).
+        // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Linux syncs as soon as one page
+        // fits, so a plain write of the first page shows which. It must not reuse pages whose writeback failed (see RawFile.DisposeAsync).
         descriptor.DropCache(offsetBytes, source.Length);
-        bool hasLost = descriptor.Write(offsetBytes, source) is BlockStatus.Ok or BlockStatus.IoError;
+        long failedAt = offsetBytes + done;
+        int pageBytes = (int)Math.Min(source.Length - done, Environment.SystemPageSize - (failedAt % Environment.SystemPageSize));
+        bool hasLost = status == BlockStatus.IoError
+            || descriptor.Write(failedAt, source.Slice(done, pageBytes)) is BlockStatus.Ok or BlockStatus.IoError;
         noted?.End(hasLost);
         End(call, hasLost ? status : BlockStatus.Ok);
         return status;

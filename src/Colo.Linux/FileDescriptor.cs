@@ -111,11 +111,12 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     }
 
     /// <summary>Writes through to stable storage (RWF_DSYNC).</summary>
-    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
+    /// <param name="done">After an error, the position in the source at which the failed call began.</param>
+    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source, out int done)
     {
         fixed (byte* start = source)
         {
-            int done = 0;
+            done = 0;
             while (done < source.Length)
             {
                 IoVector vector = new() { Base = start + done, Length = (nuint)Math.Min(source.Length - done, MaxTransferBytes) };

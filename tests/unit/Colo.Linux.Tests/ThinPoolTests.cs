@@ -96,6 +96,25 @@ public sealed class ThinPoolTests : IAsyncLifetime
         File.Exists(marker).ShouldBeFalse();
     }
 
+    [Fact]
+    public async Task A_fua_write_that_fits_only_partly_does_not_hide_a_failed_writeback()
+    {
+        string disk = Path.Combine(Pool, "disk.raw");
+        byte[] content = new byte[8 * Block];
+        content.AsSpan().Fill(0x22);
+        await using RawFile file = RawFile.Create(disk, 16 * Block);
+        (await file.WriteAsync(0, content.AsMemory(0, Block), RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.Ok);
+        await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
+        (await file.WriteAsync(8 * Block, content.AsMemory(0, Block))).ShouldBe(BlockStatus.Ok);
+        (await Tool.RunAsync("sync", "--file-system", disk)).ExitCode.ShouldBe(1);
+        File.Delete(Ballast);
+        await Tool.RunAsync("fallocate", "--length", "64M", Path.Combine(Pool, "filler"));
+
+        (await file.WriteAsync(0, content, RequestFlags.ForceUnitAccess)).ShouldNotBe(BlockStatus.Ok);
+
+        (await file.FlushAsync()).ShouldNotBe(BlockStatus.Ok);
+    }
+
     /// <summary>dd plays the process that dies when its flush has got the error.</summary>
     [Fact]
     public async Task A_fast_flush_that_was_interrupted_counts_as_a_loss_only_after_a_failed_writeback()
