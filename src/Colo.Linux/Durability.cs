@@ -7,7 +7,9 @@ namespace Colo.Linux;
 /// A failure is permanent. Linux reports a failed writeback once and then marks the page clean, so the next fdatasync would succeed
 /// although data is lost. Therefore every later flush and FUA write fails until the file is reopened.
 /// </remarks>
-internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> syncData, SlowFlushNote? slowFlush = null)
+/// <param name="witness">The same file, opened separately. It still gets an error that a call on the descriptor has consumed.</param>
+internal sealed class Durability(
+    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, SlowFlushNote? slowFlush = null)
 {
     private readonly Lock gate = new();
 
@@ -73,20 +75,15 @@ internal sealed class Durability(FileDescriptor descriptor, Func<BlockStatus> sy
 
         long call = Begin();
         SlowFlushNote.Flush? noted = slowFlush?.Begin();
-        BlockStatus status = descriptor.WriteThrough(offsetBytes, source, out int done);
+        BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);
             return End(call, status);
         }
 
-        // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Linux syncs as soon as one page
-        // fits, so a plain write of the first page shows which. It must not reuse pages whose writeback failed (see RawFile.DisposeAsync).
-        descriptor.DropCache(offsetBytes, source.Length);
-        long failedAt = offsetBytes + done;
-        int pageBytes = (int)Math.Min(source.Length - done, Environment.SystemPageSize - (failedAt % Environment.SystemPageSize));
-        bool hasLost = status == BlockStatus.IoError
-            || descriptor.Write(failedAt, source.Slice(done, pageBytes)) is BlockStatus.Ok or BlockStatus.IoError;
+        // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Both can return ENOSPC.
+        bool hasLost = status == BlockStatus.IoError || witness.SyncData() != BlockStatus.Ok;
         noted?.End(hasLost);
         End(call, hasLost ? status : BlockStatus.Ok);
         return status;

@@ -111,12 +111,11 @@ internal sealed unsafe class FileDescriptor : SafeHandle
     }
 
     /// <summary>Writes through to stable storage (RWF_DSYNC).</summary>
-    /// <param name="done">After an error, the position in the source at which the failed call began.</param>
-    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source, out int done)
+    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
     {
         fixed (byte* start = source)
         {
-            done = 0;
+            int done = 0;
             while (done < source.Length)
             {
                 IoVector vector = new() { Base = start + done, Length = (nuint)Math.Min(source.Length - done, MaxTransferBytes) };

@@ -13,6 +13,7 @@ public sealed class RawFile : ILocalDisk
 {
     private readonly FileFacts facts;
     private readonly FileDescriptor descriptor;
+    private readonly FileDescriptor witness;
     private readonly IoWorkers workers;
     private readonly Durability durability;
     private readonly FileSpace space;
@@ -23,13 +24,14 @@ public sealed class RawFile : ILocalDisk
     private long lengthBytes;
     private volatile bool closed;
 
-    internal RawFile(FileDescriptor descriptor, FileFacts facts, int maxWorkers, SlowFlushNote? slowFlush = null)
+    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, SlowFlushNote? slowFlush = null)
     {
         this.descriptor = descriptor;
+        this.witness = witness;
         this.facts = facts;
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), maxWorkers);
-        durability = new Durability(descriptor, SyncData, slowFlush);
+        durability = new Durability(descriptor, witness, SyncData, slowFlush);
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
         Capabilities = new DeviceCapabilities(
@@ -212,6 +214,7 @@ public sealed class RawFile : ILocalDisk
             descriptor.DropCache();
         }
 
+        witness.Dispose();
         descriptor.Dispose();
     }
 

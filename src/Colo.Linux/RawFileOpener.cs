@@ -75,7 +75,11 @@ internal static class RawFileOpener
                 descriptor.AvoidLargeFolios();
             }
 
-            return new RawFile(descriptor, Probe(descriptor, fullPath, options), options.MaxWorkers, options.SlowFlush);
+            FileFacts facts = Probe(descriptor, fullPath, options);
+            int witness = Libc.Open(fullPath, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
+            return witness < 0
+                ? throw OpenFailed(fullPath, options, Marshal.GetLastPInvokeError())
+                : new RawFile(descriptor, new(witness), facts, options.MaxWorkers, options.SlowFlush);
         }
         catch
         {
