@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using Colo.Linux.Native;
 
 namespace Colo.Linux;
@@ -10,8 +9,8 @@ namespace Colo.Linux;
 /// </summary>
 internal static class WritebackErrors
 {
-    /// <summary>Keeps the result for the other files of a device. Each value is also the lock for its device.</summary>
-    private static readonly ConcurrentDictionary<(uint Major, uint Minor), StrongBox<bool>> Failed = new();
+    /// <summary>One check of a device covers all flushes of the former process.</summary>
+    private static readonly ConcurrentDictionary<(uint Major, uint Minor), Lazy<bool>> Failed = new();
 
     /// <summary>Flushes the whole file system of the path. True if any of its files has lost data, or if in doubt.</summary>
     public static bool ExistOn(string path)
@@ -22,10 +21,6 @@ internal static class WritebackErrors
             return true;
         }
 
-        StrongBox<bool> failed = Failed.GetOrAdd((stat.FileDeviceMajor, stat.FileDeviceMinor), _ => new());
-        lock (failed)
-        {
-            return failed.Value = failed.Value || Libc.Syncfs(file) < 0;
-        }
+        return Failed.GetOrAdd((stat.FileDeviceMajor, stat.FileDeviceMinor), new Lazy<bool>(() => Libc.Syncfs(file) < 0)).Value;
     }
 }

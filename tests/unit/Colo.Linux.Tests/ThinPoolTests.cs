@@ -121,16 +121,17 @@ public sealed class ThinPoolTests : IAsyncLifetime
     {
         string disk = Path.Combine(Pool, "disk.raw");
         await RawFile.Create(disk, Block).DisposeAsync();
-        IsLostAfterInterruptedFlush("healthy").ShouldBeFalse();
+        using TempDirectory healthy = new(onTmpfs: true);
+        IsLostAfterInterruptedFlush("healthy", healthy.Path).ShouldBeFalse();
 
         await Tool.RunAsync("dd", "if=/dev/zero", $"of={Ballast}", "bs=64k");
         (await Tool.RunAsync("dd", "if=/dev/urandom", $"of={disk}", "bs=1M", "count=1", "conv=notrunc,fdatasync")).ExitCode.ShouldBe(1);
         File.Delete(Ballast);
 
-        IsLostAfterInterruptedFlush("first").ShouldBeTrue();
-        IsLostAfterInterruptedFlush("second").ShouldBeTrue("Linux reports the error once, but it may concern each volume of the pool");
+        IsLostAfterInterruptedFlush("first", disk).ShouldBeTrue();
+        IsLostAfterInterruptedFlush("second", disk).ShouldBeTrue("Linux reports the error once, but it may concern each volume");
 
-        bool IsLostAfterInterruptedFlush(string volume)
+        bool IsLostAfterInterruptedFlush(string volume, string path)
         {
             // The dead process has left the files that existed at the start of its flush.
             SlowFlushNote dead = new(directory.File("dead")), next = new(directory.File(volume));
@@ -138,7 +139,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
             File.Copy(dead.Path + ".running", next.Path + ".running");
             flush.End(hasLost: false);
 
-            next.CheckInterruptedFlush(disk);
+            next.CheckInterruptedFlush(path);
             return File.Exists(next.Path);
         }
     }

@@ -127,15 +127,22 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public string CacheLife(StoredReplica last)
     {
-        new SlowFlushNote(SlowFlush).CheckInterruptedFlush(Disk);
-        new SlowFlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
         bool wasMarked = CacheMark.IsSet(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
             && (last.Clean || (wasMarked && !Paths.Exists(SlowFlush) && !Paths.Exists(SlowMapFlush)));
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
     }
 
-    public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log) => DiskIdentityCheck.RequireAsync(this, metadata, log);
+    /// <summary>Also prepares the notes that <see cref="CacheLife"/> reads, because that can wait for the disk.</summary>
+    public async Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log)
+    {
+        await DiskIdentityCheck.RequireAsync(this, metadata, log);
+        await FileThread.RunAsync(() =>
+        {
+            new SlowFlushNote(SlowFlush).CheckInterruptedFlush(Disk);
+            new SlowFlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
+        });
+    }
 
     public Task RequireInPlaceAsync(StoredReplica state) => FileThread.RunAsync(() =>
     {
