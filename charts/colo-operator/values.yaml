@@ -47,13 +47,10 @@ agent:
     - name: default
       path: /var/lib/colo/default
       type: DirectoryOrCreate     # Directory: the agent does not start if the path is missing, such as on an unmounted disk
-  # Location of checkpoint buffers with medium Memory.
-  # hostPath uses a tmpfs of the node, so the buffers survive an upgrade of the agent.
-  # emptyDir has a sizeLimit and counts against the pod's memory. It is deleted with the pod, so each upgrade causes a resync.
+  # A directory on a tmpfs of the node, for checkpoint buffers with medium Memory and for the notes of failed flushes.
+  # Both must survive the agent's pod.
   memoryBuffer:
-    type: hostPath                # hostPath | emptyDir
     path: /dev/shm/colo
-    sizeLimit: 4Gi                # only for emptyDir
   runDirectory: /run/colo         # guests find their disks as unix sockets under <runDirectory>/sockets
   # Agents use the host network, so that disks do not depend on the pod network and keep their addresses after a restart.
   listenAddress: 0.0.0.0

@@ -68,8 +68,7 @@ spec:
             - --guest-socket-group={{ int .Values.agent.guestSocket.group }}
             {{- end }}
             - --guest-socket-mode={{ .Values.agent.guestSocket.mode }}
-            {{- /* An emptyDir is writable by all users. The agent refuses that, and creates a directory of its own in it. */}}
-            - --memory-buffer-directory={{ .Values.agent.memoryBuffer.path }}{{ if eq .Values.agent.memoryBuffer.type "emptyDir" }}/agent{{ end }}
+            - --memory-buffer-directory={{ .Values.agent.memoryBuffer.path }}
             - --grpc-listen={{ .Values.agent.listenAddress }}:{{ .Values.agent.ports.grpc }}
             - --replication-listen={{ .Values.agent.listenAddress }}:{{ .Values.agent.ports.replication }}
             {{- if or .Values.agent.guestTcp.enabled .Values.agent.guestSocket.anyNode }}
@@ -172,11 +171,7 @@ spec:
         - name: run
           hostPath: {path: {{ .Values.agent.runDirectory }}, type: DirectoryOrCreate}
         - name: memory-buffers
-          {{- if eq .Values.agent.memoryBuffer.type "hostPath" }}
           hostPath: {path: {{ .Values.agent.memoryBuffer.path }}, type: DirectoryOrCreate}
-          {{- else }}
-          emptyDir: {medium: Memory, sizeLimit: {{ .Values.agent.memoryBuffer.sizeLimit }}}
-          {{- end }}
         - name: tmp
           emptyDir: {}
         {{- if .Values.csi.enabled }}

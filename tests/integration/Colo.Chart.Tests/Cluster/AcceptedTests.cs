@@ -21,7 +21,7 @@ public sealed class AcceptedTests(InstalledChart cluster)
     [Fact]
     public async Task Unusual_values_are_accepted() => await DryRunAsync((await ColoChart.TryTemplateAsync(
         Version,
-        "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none", "--set", "agent.memoryBuffer.type=emptyDir",
+        "--set", "fullnameOverride=" + new string('x', 60), "--set", "tls.mode=none",
         "--set", "operator.replicas=1", "--set", "csi.controllers=sidecars",
         "--set", "podDisruptionBudget.maxUnavailable=50%", "--set", "imagePullSecrets[0].name=pull", "--set", "priorityClassName=high",
         "--set-json", """agent.tolerations=[{"key":"a","operator":"Equal","value":"b","effect":"NoSchedule"}]""",

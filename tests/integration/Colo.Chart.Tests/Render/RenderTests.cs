@@ -107,19 +107,6 @@ public sealed class RenderTests
     }
 
     [Fact]
-    public async Task Buffers_in_an_emptyDir_are_bounded()
-    {
-        Manifest daemonSet = (await ColoChart.TemplateAsync(
-            ColoChart.Newest, "--set", "agent.memoryBuffer.type=emptyDir", "--set", "agent.memoryBuffer.sizeLimit=1Gi"))
-            .Single(m => m.IsAgent);
-        daemonSet.Spec["template"]!["spec"]!["volumes"]!.AsArray().Single(v => (string)v!["name"]! == "memory-buffers")!["emptyDir"]!
-            .ToJsonString().ShouldBe("""{"medium":"Memory","sizeLimit":"1Gi"}""");
-
-        // The kubelet makes an emptyDir writable by all users, which an agent refuses.
-        daemonSet.Arguments.ShouldContain("--memory-buffer-directory=/dev/shm/colo/agent");
-    }
-
-    [Fact]
     public async Task The_values_of_VMs_reach_the_operator()
     {
         IReadOnlyList<Manifest> manifests = await ColoChart.TemplateAsync(
