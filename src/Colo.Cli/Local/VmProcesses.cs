@@ -68,7 +68,15 @@ public sealed class VmProcesses
     {
         BackgroundProcess.KillGroups(Pids);
         await keeper.KillAsync(token);
-        Directories.Delete(Files.Root);
+        try
+        {
+            Directories.Delete(Files.Root);
+        }
+        catch (IOException)
+        {
+            // The agent has linked a socket into it meanwhile. The agent also removes a directory that is abandoned.
+        }
+
         Directories.Delete(PidDirectory);
     }
 
