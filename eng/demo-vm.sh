@@ -39,6 +39,15 @@ fail() { current="$current: $*"; exit 1; }
 step() { current=$1 started=$(now_ms); printf '\n\033[1m%s\033[0m\n' "$1"; }
 done_() { table+=("$(printf '%-60s ok %7d ms' "$current" $(($(now_ms) - started)))"); printf '  ok: %s\n' "$1"; }
 
+# `down` deletes the working directory of each QEMU.
+save_logs_of_qemu() {
+  local pid
+  for pid in $(pgrep -f -- '-accel '); do
+    ps -o pid,time,stat "$pid"
+    tail -n 20 "/proc/$pid/cwd/"{errors,console.log} | tee "$work/qemu-$pid.log" | cut -c1-220
+  done
+}
+
 clean_up() {
   local status=$?
   printf '\n'
@@ -47,7 +56,7 @@ clean_up() {
     local_ down >/dev/null && rm -rf "$work" && echo "The demo passed."
   else
     tail -n 15 "$work/state/control.log" 2>/dev/null | cut -c1-220 || true
-    timeout 5 "$coloctl" local vm console --dir "$work/state" </dev/null >"$work/console.log" 2>&1 || true
+    save_logs_of_qemu || true
     local_ down --keep-data >/dev/null 2>&1 || true
     printf '\nIts files are in %s.\nThe demo FAILED: %s\n' "$work" "$current" >&2
     exit 1
