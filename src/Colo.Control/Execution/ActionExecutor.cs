@@ -214,7 +214,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> FindReplicaAsync(VolumeAction.FindReplica action, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(term: 1, Role.Secondary); // AsStored ignores both, but they must be valid.
+        PrepareRequest request = NewPrepare(action.BegunTerm, Role.Secondary); // AsStored ignores the role, but it must be valid.
         request.Create = CreatePolicy.AsStored;
         await Client(action.Node).PrepareAsync(request, Options(token).WithDeadline(DateTime.UtcNow + options.CleanupTimeout));
         return ActionOutcome.Success($"{action.Node} found its replica");

@@ -336,10 +336,15 @@ internal static class RecordRecovery
     /// <summary>A node that reports no replica may have a closed one: a switchover released it, or its pool was mounted late.</summary>
     private static VolumePlan Search(VolumeInput input, string message)
     {
+        // Only the next term is passed on, so that a false report cannot raise the term of another node any further.
+        long begunTerm = input.Record is { } record
+            && Replicas(input).Any(r => r.Term > record.Term && ReportTrust.MayBeNamed(input, r.Node))
+                ? record.Term + 1
+                : 1;
         VolumeAction[] finds =
         [
             .. input.Nodes.Where(n => n is { Answers: true, PoolFailingFor: null, State: ReplicaState.Absent })
-                .Select(n => new VolumeAction.FindReplica(n.Node)),
+                .Select(n => new VolumeAction.FindReplica(n.Node, begunTerm)),
         ];
         return Wait(input, message) with { Actions = finds };
     }

@@ -10,7 +10,7 @@ public sealed partial class Replica
     {
         if (policy == CreatePolicy.AsStored)
         {
-            await SerialAsync(() => OpenAsStoredAsync(token), token);
+            await SerialAsync(() => OpenAsStoredAsync(spec.Term, token), token);
             return false;
         }
 
@@ -235,12 +235,21 @@ public sealed partial class Replica
         && record.Secondary == environment.NodeName;
 
     /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
-    private async Task OpenAsStoredAsync(CancellationToken token)
+    /// <param name="begunTerm">A term that the caller knows to have begun, or 1.</param>
+    private async Task OpenAsStoredAsync(long begunTerm, CancellationToken token)
     {
         RequireOpenable();
         StoredReplica known = await metadata.GetOrLoadAsync() ?? throw NoReplica();
         if (IsOpen)
         {
+            return;
+        }
+
+        if (known is { Released: true, Spec.Role: Role.Primary } && begunTerm > known.Spec.Term)
+        {
+            // The switchover has promoted its target. The stored term keeps this copy from serving under a restored record.
+            await metadata.UpdateAsync(s => s with { Released = false, HighestTerm = Math.Max(s.HighestTerm, begunTerm) });
+            replaced = $"it was released for a switchover, and term {begunTerm} has begun";
             return;
         }
 

@@ -22,9 +22,9 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             return;
         }
 
-        if (replaced is null && now.Term == ofFormerTerm?.Term && IsUnused(before.Term))
+        if (replaced?.Term != before.Term && now.Term == ofFormerTerm?.Term && IsUnused(before.Term))
         {
-            // Only the lost record had that term, so the former one continues.
+            // Only the lost or overwritten record had that term, so the former one continues.
             world.Coverage.Count("case:an unused term is lost with the record");
             before = ofFormerTerm;
         }

@@ -34,21 +34,22 @@ internal sealed class SimOperator
 
     public string Message { get; private set; } = "";
 
-    public static SimOperator Start(SimWorld world)
+    /// <param name="holders">The nodes that have a finalizer on the volume. They do not change while this operator runs.</param>
+    public static SimOperator Start(SimWorld world, params string[] holders)
     {
         SimOperator started = new(world);
-        world.Own(started.process, started.RunAsync());
+        world.Own(started.process, started.RunAsync(holders));
         return started;
     }
 
-    private async Task RunAsync()
+    private async Task RunAsync(string[] holders)
     {
         ReplicatedVolume volume = world.Volume;
         while (!process.IsDead)
         {
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
-            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates, Pods = world.Users.Pods };
+            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates, Pods = world.Users.Pods, Holders = holders };
             VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
             ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
             VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);

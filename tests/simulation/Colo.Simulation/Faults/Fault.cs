@@ -193,6 +193,9 @@ internal enum FaultKind
 
     /// <summary>No operator runs for a long time. Then the primary dies, and the secondary may restart.</summary>
     CheckpointsStopped,
+
+    /// <summary>The operator dies after one of the steps of a switchover. The record is then restored to the time before it.</summary>
+    RecordRestoredInSwitchover,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -20,6 +20,9 @@ internal sealed class Revert(SimWorld world, Fault fault)
     /// <summary>Short enough to find a resync in progress.</summary>
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>Shorter than a call, so that it finds each step of a switchover.</summary>
+    private static readonly TimeSpan StepPollPause = TimeSpan.FromMilliseconds(0.5);
+
     /// <summary>The margin of the failover policy, and two self-checks of the secondary.</summary>
     private static readonly TimeSpan BeyondCheckpointMargin = TimeSpan.FromSeconds(55);
 
@@ -61,24 +64,18 @@ internal sealed class Revert(SimWorld world, Fault fault)
     public async Task RunAsync()
     {
         world.Trace.Log($"FAULT {fault}");
-        if (fault.Kind == FaultKind.RecordRestoredBeforeMove)
+        await (fault.Kind switch
         {
-            await RestoreRecordAsync();
-            return;
-        }
+            FaultKind.RecordRestoredBeforeMove => RestoreRecordAsync(),
+            FaultKind.RecordRestoredInSwitchover => RestoreRecordInSwitchoverAsync(),
+            FaultKind.ForcedToHalfCopiedDisk => ForceToHalfCopiedAsync(),
+            FaultKind.CheckpointsStopped => StopCheckpointsAsync(),
+            _ => RevertNodeAsync(),
+        });
+    }
 
-        if (fault.Kind == FaultKind.ForcedToHalfCopiedDisk)
-        {
-            await ForceToHalfCopiedAsync();
-            return;
-        }
-
-        if (fault.Kind == FaultKind.CheckpointsStopped)
-        {
-            await StopCheckpointsAsync();
-            return;
-        }
-
+    private async Task RevertNodeAsync()
+    {
         if (fault.Kind != FaultKind.RevertedToEarlySnapshot)
         {
             await TakeSnapshotAsync();
@@ -330,6 +327,37 @@ internal sealed class Revert(SimWorld world, Fault fault)
         await DelayAsync(5, 10);
     }
 
+    /// <summary>Both nodes keep running. The volume must become Protected again without a forced failover.</summary>
+    private async Task RestoreRecordInSwitchoverAsync()
+    {
+        (VolumeRecord old, Machine former, Machine target) = (Record, Primary, Secondary);
+        (string Name, Func<bool> IsDone)[] steps =
+        [
+            ("the release", () => !former.Agent!.Volume.HasReplica),
+            ("the change of the record", () => Record.Term > old.Term),
+            ("the promotion", () => target.Agent!.Volume.Primary is not null),
+            ("the reopening", () => former.Agent!.Volume.Secondary is not null),
+        ];
+        (string step, Func<bool> isDone) = dice.Pick(steps);
+        world.Intent = world.Intent with { SwitchOverTo = target.Node };
+        bool isReached = await UntilAsync(isDone, StepPollPause);
+        world.Intent = world.Intent with { SwitchOverTo = null };
+        if (!isReached)
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        world.Coverage.Count($"case:the record is restored after {step} of a switchover");
+        world.Operator!.Process.Kill();
+
+        // The calls and updates in flight arrive before the restore.
+        await DelayAsync(0.5, 5);
+        world.Arbiter.Restore(old);
+        world.Operator = SimOperator.Start(world, former.Node, target.Node);
+        await UntilAsync(() => world.Arbiter.Stored == Record && IsInSync);
+    }
+
     private async Task ForceToHalfCopiedAsync()
     {
         (Machine primary, Machine secondary) = (Primary, Secondary);
@@ -437,11 +465,11 @@ internal sealed class Revert(SimWorld world, Fault fault)
     private Task DelayAsync(double minSeconds, double maxSeconds) =>
         process.Time.DelayAsync(dice.Between(TimeSpan.FromSeconds(minSeconds), TimeSpan.FromSeconds(maxSeconds)));
 
-    private async Task<bool> UntilAsync(Func<bool> isMet)
+    private async Task<bool> UntilAsync(Func<bool> isMet, TimeSpan? pause = null)
     {
         for (TimeSpan limit = world.Engine.Elapsed + StepTimeout; !isMet() && world.Engine.Elapsed < limit;)
         {
-            await process.Time.DelayAsync(PollPause);
+            await process.Time.DelayAsync(pause ?? PollPause);
         }
 
         return isMet();

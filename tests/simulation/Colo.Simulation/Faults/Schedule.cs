@@ -35,7 +35,7 @@ internal static class Schedule
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
-        FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped,
+        FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -66,6 +66,7 @@ internal static class Schedule
     /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
     public static bool IsRevert(Fault fault) =>
         fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
+            or FaultKind.RecordRestoredInSwitchover
         || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -144,6 +145,8 @@ internal static class Schedule
         AddReverts(seed, length, faults);
         double stops = seed % 1000 is (>= 20 and < 40) or (>= 200 and < 260) && !Profile.Of(seed).IsLatestWrite ? 1 : 0;
         Add("stopped checkpoints", stops, FaultKind.CheckpointsStopped, length, (10, 20));
+        double restores = seed % 1000 is (>= 80 and < 110) or (>= 700 and < 800) ? 1 : 0;
+        Add("restores in a switchover", restores, FaultKind.RecordRestoredInSwitchover, length, (0, 0));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

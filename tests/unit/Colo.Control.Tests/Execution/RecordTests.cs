@@ -282,6 +282,37 @@ public sealed class RecordTests
     }
 
     [Fact]
+    public async Task A_restore_after_the_promotion_of_a_switchover_needs_no_forced_failover()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        VolumeOutcome first = await volume.UntilProtectedAsync();
+        VolumeRecord before = volume.Record;
+        byte[] backup = await File.ReadAllBytesAsync(volume.Records.Path);
+        await Guest.WriteAsync(volume.GuestUri(), 0x42);
+
+        VolumeAction[] switchover =
+        [
+            new VolumeAction.HoldWrites(before.Primary, 1),
+            new VolumeAction.ReplaceRecord(before, before.TakenOver(before.Secondary, SecondaryState.InSync), "switchover"),
+            new VolumeAction.Promote(before.Secondary, 2, RecoveryPoint.LatestWrite),
+        ];
+        foreach (VolumeAction step in switchover)
+        {
+            (await volume.Executor().DoAsync(step, first.Seen, CancellationToken.None)).Done.ShouldBeTrue();
+        }
+
+        await File.WriteAllBytesAsync(volume.Records.Path, backup);
+        await volume.RestartControlPlaneAsync();
+
+        VolumeOutcome asked = await volume.UntilAsync(r => r.Plan?.Consent is not null, "the user is asked to trust the new primary");
+        Dictionary<string, string> annotations = new() { [ReportTrust.Annotation] = asked.Plan!.Consent! };
+        volume.Volume = volume.Volume with { Metadata = volume.Volume.Metadata with { Annotations = annotations } };
+        await volume.UntilProtectedAsync();
+        (volume.Record.Term, volume.Record.Primary).ShouldBe((2, before.Secondary));
+        await Guest.ExpectAsync(volume.GuestUri(), 0x42);
+    }
+
+    [Fact]
     public async Task A_former_primary_whose_directory_was_deleted_is_rebuilt_at_once()
     {
         await using VolumeFixture volume = await VolumeFixture.StartAsync();
