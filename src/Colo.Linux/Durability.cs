@@ -9,7 +9,7 @@ namespace Colo.Linux;
 /// </remarks>
 /// <param name="witness">The same file, opened separately. It still gets an error that a call on the descriptor has consumed.</param>
 internal sealed class Durability(
-    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, SlowFlushNote? slowFlush = null)
+    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, FlushNote? slowFlush = null)
 {
     private readonly Lock gate = new();
 
@@ -60,7 +60,7 @@ internal sealed class Durability(
         }
 
         long call = Begin();
-        SlowFlushNote.Flush? noted = slowFlush?.Begin();
+        FlushNote.Flush? noted = slowFlush?.Begin();
         BlockStatus status = syncData();
         noted?.End(hasLost: status != BlockStatus.Ok);
         return End(call, status);
@@ -74,7 +74,7 @@ internal sealed class Durability(
         }
 
         long call = Begin();
-        SlowFlushNote.Flush? noted = slowFlush?.Begin();
+        FlushNote.Flush? noted = slowFlush?.Begin();
         BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {

@@ -24,7 +24,7 @@ public sealed class RawFile : ILocalDisk
     private long lengthBytes;
     private volatile bool closed;
 
-    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, SlowFlushNote? slowFlush = null)
+    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, FlushNote? slowFlush = null)
     {
         this.descriptor = descriptor;
         this.witness = witness;
@@ -397,7 +397,7 @@ public sealed record RawFileOptions
     public int MaxWorkers { get; init; } = 8;
 
     /// <summary>Lets the next process detect that this one died during a slow flush.</summary>
-    public SlowFlushNote? SlowFlush { get; init; }
+    public FlushNote? SlowFlush { get; init; }
 
     public static RawFileOptions Default { get; } = new();
 }

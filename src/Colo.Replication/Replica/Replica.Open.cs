@@ -8,7 +8,7 @@ public sealed partial class Replica
     {
         replaced = null;
         await CreateDiskIfNewAsync();
-        await files.RequireSameDiskAsync(metadata, log);
+        await files.CheckBeforeOpenAsync(metadata, log);
         StoredReplica before = metadata.Current;
         bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);

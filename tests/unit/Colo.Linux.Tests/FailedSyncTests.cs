@@ -77,7 +77,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         string path = Path.Combine(disk.Directory, "disk");
         await File.WriteAllBytesAsync(path, new byte[4096]);
         await File.WriteAllBytesAsync(directory.File("note"), []);
-        SlowFlushNote note = new(directory.File("note"));
+        FlushNote note = new(directory.File("note"));
         Func<Task> heal = await disk.FailFileFlushesAsync();
 
         Should.Throw<IOException>(() => RawFile.Open(path, new() { SlowFlush = note })).Message.ShouldContain("opened again");

@@ -134,8 +134,8 @@ public sealed class ThinPoolTests : IAsyncLifetime
         bool IsLostAfterInterruptedFlush(string volume, string path)
         {
             // The dead process has left the files that existed at the start of its flush.
-            SlowFlushNote dead = new(directory.File("dead")), next = new(directory.File(volume));
-            SlowFlushNote.Flush flush = dead.Begin();
+            FlushNote dead = new(directory.File("dead")), next = new(directory.File(volume));
+            FlushNote.Flush flush = dead.Begin();
             File.Copy(dead.Path + ".running", next.Path + ".running");
             flush.End(hasLost: false);
 

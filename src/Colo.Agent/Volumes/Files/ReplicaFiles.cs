@@ -123,7 +123,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public bool HasLostMap => LineageStore.HasLostMap(Directory);
 
-    public bool HasFailedFlush => new SlowFlushNote(SlowFlush).HasFailed;
+    public bool HasFailedFlush => new FlushNote(SlowFlush).HasFailed;
 
     public string CacheLife(StoredReplica last)
     {
@@ -133,14 +133,14 @@ public sealed class ReplicaFiles : IReplicaFiles
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
     }
 
-    /// <summary>Also prepares the notes that <see cref="CacheLife"/> reads, because that can wait for the disk.</summary>
-    public async Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log)
+    /// <summary>Prepares the notes that <see cref="CacheLife"/> reads, because that can wait for the disk.</summary>
+    public async Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log)
     {
         await DiskIdentityCheck.RequireAsync(this, metadata, log);
         await FileThread.RunAsync(() =>
         {
-            new SlowFlushNote(SlowFlush).CheckInterruptedFlush(Disk);
-            new SlowFlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
+            new FlushNote(SlowFlush).CheckInterruptedFlush(Disk);
+            new FlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
         });
     }
 

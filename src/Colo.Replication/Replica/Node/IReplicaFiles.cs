@@ -48,8 +48,9 @@ public interface IReplicaFiles
     /// </summary>
     string CacheLife(StoredReplica last);
 
+    /// <summary>Checks the disk's identity, and whether a flush that the last process left unfinished has lost writes.</summary>
     /// <exception cref="VolumeFaultException">The disk was replaced or modified, and no user has accepted it.</exception>
-    Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log);
+    Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log);
 
     /// <exception cref="VolumeFaultException">The path no longer leads to the open disk, or the disk has another size.</exception>
     Task RequireInPlaceAsync(StoredReplica state);

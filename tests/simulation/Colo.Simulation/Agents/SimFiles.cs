@@ -87,7 +87,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         return parts.Mutant.SeesRemounts ? Machine.CacheLife : $"{Machine.Boot}/0";
     }
 
-    public Task RequireSameDiskAsync(ReplicaMetadata metadata, ILogger log)
+    public Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log)
     {
         if (metadata.Current.DiskIdentity != Machine.DiskIdentity)
         {

@@ -8,7 +8,7 @@ namespace Colo.Linux;
 /// a tmpfs, because a disk that hangs could not store it. A second file exists during every flush, because a disk can also fail at once.
 /// </summary>
 /// <param name="path">If its directory is missing, no file is written.</param>
-public sealed class SlowFlushNote(string path)
+public sealed class FlushNote(string path)
 {
     /// <summary>Most disks retry for longer than this before they fail a write. Ordinary flushes are faster.</summary>
     private static readonly TimeSpan SlowThreshold = TimeSpan.FromMilliseconds(300);
@@ -102,12 +102,12 @@ public sealed class SlowFlushNote(string path)
 
     internal sealed class Flush
     {
-        private readonly SlowFlushNote note;
+        private readonly FlushNote note;
         private readonly Timer late;
         private bool isNoted;
         private bool hasEnded;
 
-        public Flush(SlowFlushNote note)
+        public Flush(FlushNote note)
         {
             this.note = note;
             late = new Timer(_ => Note(), null, SlowThreshold, Timeout.InfiniteTimeSpan);
