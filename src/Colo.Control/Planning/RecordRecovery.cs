@@ -336,7 +336,6 @@ internal static class RecordRecovery
     /// <summary>A node that reports no replica may have a closed one: a switchover released it, or its pool was mounted late.</summary>
     private static VolumePlan Search(VolumeInput input, string message)
     {
-        // Only the next term is passed on, so that a false report cannot raise the term of another node any further.
         long begunTerm = input.Record is { } record
             && Replicas(input).Any(r => r.Term > record.Term && ReportTrust.MayBeNamed(input, r.Node))
                 ? record.Term + 1

@@ -45,7 +45,7 @@ public abstract record VolumeAction
     public sealed record UpdatePeer(string Node, long Term, string SecondaryNode) : VolumeAction;
 
     /// <summary>Opens a closed replica in its stored role, so that it reports what it holds.</summary>
-    /// <param name="BegunTerm">A released primary of an older term stores it, and then reports itself as replaced.</param>
+    /// <param name="BegunTerm">A released primary of an older term stays closed, and reports itself as fenced.</param>
     public sealed record FindReplica(string Node, long BegunTerm = 1) : VolumeAction;
 
     public sealed record Checkpoint(string Node, long Term, string Reason) : VolumeAction;

@@ -15,6 +15,7 @@ public sealed partial class Replica
                 await metadata.UpdateAsync(known => known with { Released = true, HighestTerm = Math.Max(known.HighestTerm, term) });
             }
 
+            replaced = null;
             ClearFault();
         },
         token);

@@ -247,8 +247,7 @@ public sealed partial class Replica
 
         if (known is { Released: true, Spec.Role: Role.Primary } && begunTerm > known.Spec.Term)
         {
-            // The switchover has promoted its target. The stored term keeps this copy from serving under a restored record.
-            await metadata.UpdateAsync(s => s with { Released = false, HighestTerm = Math.Max(s.HighestTerm, begunTerm) });
+            // It reports itself, but stays closed. The term is not stored, because only another agent's report proves it.
             replaced = $"it was released for a switchover, and term {begunTerm} has begun";
             return;
         }

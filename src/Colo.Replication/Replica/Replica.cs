@@ -52,8 +52,8 @@ public sealed partial class Replica
 
     public long SizeBytes => Spec?.SizeBytes ?? 0;
 
-    /// <summary>False before the first Prepare succeeded, and after Release or Delete.</summary>
-    public bool HasReplica => metadata.Known is { Released: false } || fault is not null;
+    /// <summary>False before the first Prepare succeeded, after Delete, and after Release until it is told of a later term.</summary>
+    public bool HasReplica => (metadata.Known is { } known && (!known.Released || replaced is not null)) || fault is not null;
 
     // Only the simulator's checks use these three.
     internal PrimaryRole? Primary => primary;

@@ -327,7 +327,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
         await DelayAsync(5, 10);
     }
 
-    /// <summary>Both nodes keep running. The volume must become Protected again without a forced failover.</summary>
+    /// <summary>The volume must become Protected again without a forced failover.</summary>
     private async Task RestoreRecordInSwitchoverAsync()
     {
         (VolumeRecord old, Machine former, Machine target) = (Record, Primary, Secondary);
@@ -355,7 +355,16 @@ internal sealed class Revert(SimWorld world, Fault fault)
         await DelayAsync(0.5, 5);
         world.Arbiter.Restore(old);
         world.Operator = SimOperator.Start(world, former.Node, target.Node);
+        if (await UntilAsync(() => IsFenced() || world.Arbiter.Stored == Record, StepPollPause) && IsFenced() && dice.Chance(0.5))
+        {
+            world.Coverage.Count("case:a released primary restarts after it has reported itself");
+            power.Kill(former);
+            power.StartAgent(former);
+        }
+
         await UntilAsync(() => world.Arbiter.Stored == Record && IsInSync);
+
+        bool IsFenced() => former.Agent!.Volume.Status().State == ReplicaState.Fenced;
     }
 
     private async Task ForceToHalfCopiedAsync()

@@ -294,7 +294,7 @@ public sealed class RecordTests
         [
             new VolumeAction.HoldWrites(before.Primary, 1),
             new VolumeAction.ReplaceRecord(before, before.TakenOver(before.Secondary, SecondaryState.InSync), "switchover"),
-            new VolumeAction.Promote(before.Secondary, 2, RecoveryPoint.LatestWrite),
+            new VolumeAction.Promote(before.Secondary, 2, RecoveryPoint.LatestWrite, WaitForSecondary: true),
         ];
         foreach (VolumeAction step in switchover)
         {
@@ -303,10 +303,10 @@ public sealed class RecordTests
 
         await File.WriteAllBytesAsync(volume.Records.Path, backup);
         await volume.RestartControlPlaneAsync();
+        await Eventually.TrueAsync(() => volume.Watcher.Nodes.All(node => volume.Watcher.Describe(node).Answers), "both agents answer");
 
-        VolumeOutcome asked = await volume.UntilAsync(r => r.Plan?.Consent is not null, "the user is asked to trust the new primary");
-        Dictionary<string, string> annotations = new() { [ReportTrust.Annotation] = asked.Plan!.Consent! };
-        volume.Volume = volume.Volume with { Metadata = volume.Volume.Metadata with { Annotations = annotations } };
+        Dictionary<string, string> consent = new() { [ReportTrust.Annotation] = $"{before.Secondary}@{before.Revision}" };
+        volume.Volume = volume.Volume with { Metadata = volume.Volume.Metadata with { Annotations = consent } };
         await volume.UntilProtectedAsync();
         (volume.Record.Term, volume.Record.Primary).ShouldBe((2, before.Secondary));
         await Guest.ExpectAsync(volume.GuestUri(), 0x42);
