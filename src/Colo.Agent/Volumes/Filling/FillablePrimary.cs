@@ -12,6 +12,7 @@ internal sealed class FillablePrimary(ServedPrimary served, ConsumerGate gate, s
 {
     private const string DownloadPrefix = "download-";
 
+    private readonly string instanceId = Guid.NewGuid().ToString("N");
     private readonly Lock guard = new();
     private (FillTarget Target, CancellationTokenSource Stop)? current;
     private Task filling = Task.CompletedTask;
@@ -51,9 +52,9 @@ internal sealed class FillablePrimary(ServedPrimary served, ConsumerGate gate, s
 
     public void DeleteDownloads(string? except = null) => DeleteDownloads(directory, except);
 
-    /// <summary>A running download is not flushed. So its name includes the replica's life, which a power failure ends.</summary>
+    /// <summary>Only this instance resumes its download. Another process would not know whether the disk has lost a part of it.</summary>
     public string DownloadPath(string source, string version) =>
-        Path.Combine(directory, DownloadPrefix + VolumeFill.IdOf(source, version, served.Life));
+        Path.Combine(directory, DownloadPrefix + VolumeFill.IdOf(source, version, instanceId));
 
     /// <summary>Stops a fill from another source. The new one begins when the last write of the former one has ended.</summary>
     public void Start(FillRequest request, TimeProvider time, Func<FillTarget, CancellationToken, Task> fillAsync)

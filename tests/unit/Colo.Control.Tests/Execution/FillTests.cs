@@ -50,7 +50,7 @@ public sealed class FillTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_compressed_qcow2_image_resumes_after_a_kill_and_is_the_first_checkpoint()
+    public async Task A_qcow2_download_that_a_killed_agent_left_is_not_used_and_the_image_is_the_first_checkpoint()
     {
         ReplicatedVolumeSpec spec = volume.Volume.Spec;
         volume.Volume = volume.Volume with
@@ -71,15 +71,13 @@ public sealed class FillTests : IAsyncLifetime
             "a part is downloaded");
 
         await Primary.KillAsync();
+
+        // This is what a failed writeback leaves.
+        string download = Directory.GetFiles(Path.GetDirectoryName(Primary.DiskPath(Uid))!, "download-*").ShouldHaveSingleItem();
+        await File.WriteAllBytesAsync(download, new byte[MiB]);
         server.Recover();
         await Primary.StartAsync();
         await ShouldHoldAsync(content);
-        if (volume.Record.Term == 1)
-        {
-            // On a slow machine the restart causes a failover, and the other node downloads everything.
-            server.Offsets.ShouldContain(MiB);
-        }
-
         Directory.GetFiles(Path.GetDirectoryName(Primary.DiskPath(Uid))!, "download-*").ShouldBeEmpty();
 
         AgentUnderTest former = Primary;
