@@ -39,7 +39,7 @@ fail() { current="$current: $*"; exit 1; }
 step() { current=$1 started=$(now_ms); printf '\n\033[1m%s\033[0m\n' "$1"; }
 done_() { table+=("$(printf '%-60s ok %7d ms' "$current" $(($(now_ms) - started)))"); printf '  ok: %s\n' "$1"; }
 
-# `down` deletes the working directory of each QEMU.
+# Call this before `down`, which deletes the working directory of each QEMU.
 save_logs_of_qemu() {
   local pid
   for pid in $(pgrep -f -- '-accel '); do

@@ -336,6 +336,7 @@ internal static class RecordRecovery
     /// <summary>A node that reports no replica may have a closed one: a switchover released it, or its pool was mounted late.</summary>
     private static VolumePlan Search(VolumeInput input, string message)
     {
+        // A released primary does not open under a restored record. It reports its replica if a later term has begun.
         long begunTerm = input.Record is { } record
             && Replicas(input).Any(r => r.Term > record.Term && ReportTrust.MayBeNamed(input, r.Node))
                 ? record.Term + 1

@@ -235,7 +235,7 @@ public sealed partial class Replica
         && record.Secondary == environment.NodeName;
 
     /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
-    /// <param name="begunTerm">A term that the caller knows to have begun, or 1.</param>
+    /// <param name="begunTerm">A term that has begun according to the control plane, or 1 if it knows none.</param>
     private async Task OpenAsStoredAsync(long begunTerm, CancellationToken token)
     {
         RequireOpenable();
@@ -247,7 +247,7 @@ public sealed partial class Replica
 
         if (known is { Released: true, Spec.Role: Role.Primary } && begunTerm > known.Spec.Term)
         {
-            // It reports itself, but stays closed. The term is not stored, because only another agent's report proves it.
+            // The replica stays closed and reports Fenced. It does not store the term, which comes only from another agent's report.
             replaced = $"it was released for a switchover, and term {begunTerm} has begun";
             return;
         }

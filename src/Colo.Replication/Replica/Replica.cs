@@ -52,7 +52,7 @@ public sealed partial class Replica
 
     public long SizeBytes => Spec?.SizeBytes ?? 0;
 
-    /// <summary>False before the first Prepare succeeded, after Delete, and after Release until it is told of a later term.</summary>
+    /// <summary>False before the first Prepare, and after Release or Delete. A released primary counts again once it is fenced.</summary>
     public bool HasReplica => (metadata.Known is { } known && (!known.Released || replaced is not null)) || fault is not null;
 
     // Only the simulator's checks use these three.
