@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Colo.Blocks;
 
 namespace Colo.Linux;
@@ -9,16 +10,24 @@ namespace Colo.Linux;
 /// </remarks>
 /// <param name="witness">The same file, opened separately. It still gets an error that a call on the descriptor has consumed.</param>
 internal sealed class Durability(
-    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, FlushNote? slowFlush = null)
+    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, FlushNote? note = null)
 {
+    /// <summary>A flush that follows a failed one succeeds. The thread that has the error gets this time to report it.</summary>
+    private static readonly TimeSpan LateErrorTime = TimeSpan.FromSeconds(1);
+
     private readonly Lock gate = new();
 
     /// <summary>The numbers of the running syncs and FUA writes, in order. Guarded by its own monitor.</summary>
     private readonly List<long> running = [];
+    private bool hasFailedWriteback;
+    private volatile bool hasUnflushedChanges;
+    private long changesFlushedAt;
     private long begun;
     private IoRequest? waiting;
     private bool active;
     private int failure;
+
+    public DiskCache Cache { get; } = DiskCache.Of(descriptor);
 
     public BlockStatus Failure => (BlockStatus)Volatile.Read(ref failure);
 
@@ -60,13 +69,51 @@ internal sealed class Durability(
         }
 
         long call = Begin();
-        FlushNote.Flush? noted = slowFlush?.Begin();
+        FlushNote.Flush? noted = note?.Begin();
+        bool hasChanges = Interlocked.Exchange(ref hasUnflushedChanges, false);
         BlockStatus status = syncData();
+
+        // A file that has failed already is only truncated, or has notified the others.
+        if (status == BlockStatus.IoError && Failure == BlockStatus.Ok)
+        {
+            Cache.NoteError(concernsOneFile: HasFailedWriteback);
+        }
+
         noted?.End(hasLost: status != BlockStatus.Ok);
-        return End(call, status);
+        return End(call, status, hasChanges);
     }
 
-    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
+    /// <summary>Call this before and after each change, because a flush may begin while it runs.</summary>
+    public void NoteChange()
+    {
+        // Skip a redundant store, so that the cache line stays shared between the writers.
+        if (!hasUnflushedChanges)
+        {
+            hasUnflushedChanges = true;
+        }
+    }
+
+    /// <summary>A file without recent changes has lost nothing with the disk's cache.</summary>
+    public void OnCacheFailed()
+    {
+        lock (running)
+        {
+            if (hasUnflushedChanges || running.Count > 0
+                || (changesFlushedAt != 0 && Stopwatch.GetElapsedTime(changesFlushedAt) < LateErrorTime))
+            {
+                Fail();
+            }
+        }
+    }
+
+    /// <summary>Written data may be lost, although no sync of this file has reported that.</summary>
+    public void Fail()
+    {
+        note?.SetFailed();
+        Interlocked.CompareExchange(ref failure, (int)BlockStatus.IoError, (int)BlockStatus.Ok);
+    }
+
+    public BlockStatus WriteThrough(long offsetBytes, ReadOnlyMemory<byte> source)
     {
         if (Failure != BlockStatus.Ok)
         {
@@ -74,20 +121,29 @@ internal sealed class Durability(
         }
 
         long call = Begin();
-        FlushNote.Flush? noted = slowFlush?.Begin();
-        BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
+        FlushNote.Flush? noted = note?.Begin();
+        BlockStatus status = descriptor.WriteThrough(offsetBytes, source.Span);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);
-            return End(call, status);
+            return End(call, status, hasChanges: true);
+        }
+
+        if (status == BlockStatus.IoError)
+        {
+            // The write itself also fails with EIO, if it covers a part of an unreadable block. It then fails without the sync too.
+            Cache.NoteError(concernsOneFile: () => HasFailedWriteback() || descriptor.Write(offsetBytes, source.Span) != BlockStatus.Ok);
         }
 
         // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Both can return ENOSPC.
-        bool hasLost = status == BlockStatus.IoError || witness.SyncData() != BlockStatus.Ok;
+        bool hasLost = status == BlockStatus.IoError || witness.SyncAll() != BlockStatus.Ok;
         noted?.End(hasLost);
-        End(call, hasLost ? status : BlockStatus.Ok);
+        End(call, hasLost ? status : BlockStatus.Ok, hasChanges: false);
         return status;
     }
+
+    /// <summary>The witness reports an error once, but several concurrent calls may have failed.</summary>
+    private bool HasFailedWriteback() => hasFailedWriteback = hasFailedWriteback || DiskCache.HasFailedWriteback(witness);
 
     private long Begin()
     {
@@ -99,11 +155,13 @@ internal sealed class Durability(
     }
 
     /// <summary>Linux gives an error to only one of several concurrent calls. So a call succeeds only after the others have.</summary>
-    private BlockStatus End(long call, BlockStatus status)
+    private BlockStatus End(long call, BlockStatus status, bool hasChanges)
     {
         Interlocked.CompareExchange(ref failure, (int)status, (int)BlockStatus.Ok);
+        Cache.WaitForErrors();
         lock (running)
         {
+            changesFlushedAt = hasChanges ? Stopwatch.GetTimestamp() : changesFlushedAt;
             running.Remove(call);
             Monitor.PulseAll(running);
             long lastConcurrent = begun;

@@ -145,7 +145,7 @@ internal sealed unsafe class FileDescriptor : SafeHandle
             && (stat.Links == 0 || (long)stat.Size < lengthBytes);
     }
 
-    public BlockStatus SyncAll() => Result(Libc.Fsync(Number));
+    public BlockStatus SyncAll() => DiskCache.Sync(this) is not 0 and int errno ? Errno.ToStatus(errno) : BlockStatus.Ok;
 
     /// <summary>Drops the clean pages of a range. A length of 0 means up to the end of the file.</summary>
     public void DropCache(long offsetBytes = 0, long lengthBytes = 0) =>

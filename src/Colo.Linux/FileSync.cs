@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using Colo.Linux.Native;
 using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
@@ -15,13 +14,9 @@ public static class FileSync
     /// errno.</exception>
     public static void Flush(SafeFileHandle file, string path)
     {
-        while (Libc.Fsync(file) < 0)
+        if (DiskCache.Sync(file) is not 0 and int errno)
         {
-            int errno = Marshal.GetLastPInvokeError();
-            if (errno != Errno.EINTR)
-            {
-                throw new IOException($"{path}: fsync failed: {Marshal.GetPInvokeErrorMessage(errno)} (errno {errno})", errno);
-            }
+            throw new IOException($"{path}: fsync failed: {Marshal.GetPInvokeErrorMessage(errno)} (errno {errno})", errno);
         }
     }
 }

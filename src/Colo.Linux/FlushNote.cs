@@ -1,3 +1,4 @@
+using Colo.Linux.Native;
 using Microsoft.Win32.SafeHandles;
 
 namespace Colo.Linux;
@@ -15,6 +16,7 @@ public sealed class FlushNote(string path)
 
     private readonly Lock gate = new();
     private readonly string runningPath = path + ".running";
+    private readonly string interruptedPath = path + ".interrupted";
     private int slow;
     private int running;
 
@@ -22,6 +24,9 @@ public sealed class FlushNote(string path)
 
     /// <summary>The file is empty if a flush was only slow.</summary>
     public bool HasFailed => new FileInfo(path) is { Exists: true, Length: > 0 };
+
+    /// <summary>A former process died in a fast flush, and no writeback has failed. The disk's cache may have failed unnoticed.</summary>
+    public bool WasInterrupted => File.Exists(interruptedPath);
 
     /// <summary>
     /// Call this before the disk is opened. If a former process died in a fast flush, its note stays only if the file system reports a
@@ -35,8 +40,47 @@ public sealed class FlushNote(string path)
             File.Move(runningPath, path);
             if (!WritebackErrors.ExistOn(disk))
             {
-                File.Delete(path);
+                File.Move(path, interruptedPath, overwrite: true);
             }
+        }
+    }
+
+    /// <summary>
+    /// Flushes what a former process has left in the page cache, and notes a failure. Ignores a missing disk. If the note exists already,
+    /// the open does this.
+    /// </summary>
+    /// <param name="evicts">The next read then shows what is really on the disk.</param>
+    public void FlushFormerWrites(string disk, bool evicts)
+    {
+        using FileDescriptor file = new(Libc.Open(disk, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0));
+        if (file.IsInvalid || File.Exists(path))
+        {
+            return;
+        }
+
+        // The flush consumes an error, so the markers cover it too.
+        Flush flush = Begin();
+        flush.End(hasLost: file.SyncAll() != Blocks.BlockStatus.Ok);
+        if (evicts)
+        {
+            file.DropCache();
+        }
+    }
+
+    public void ForgetInterruptedFlush()
+    {
+        if (File.Exists(interruptedPath))
+        {
+            File.Delete(interruptedPath);
+        }
+    }
+
+    /// <summary>Notes a loss of written data. The note stays until the next open.</summary>
+    public void SetFailed()
+    {
+        lock (gate)
+        {
+            Count(path, ref slow, 1, hasFailed: true);
         }
     }
 
@@ -49,7 +93,7 @@ public sealed class FlushNote(string path)
         if (File.Exists(path))
         {
             // Linux drops only clean pages, and a page whose writeback failed may have been written to again.
-            bool hasNewLoss = disk.SyncData() != Blocks.BlockStatus.Ok && !HasFailed;
+            bool hasNewLoss = disk.SyncAll() != Blocks.BlockStatus.Ok && !HasFailed;
             disk.DropCache();
             if (hasNewLoss)
             {

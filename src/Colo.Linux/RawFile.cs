@@ -7,7 +7,8 @@ namespace Colo.Linux;
 /// <remarks>
 /// <para>Buffered writes and cached reads complete on the caller's thread and do not allocate. All other requests run on a worker (the
 /// slow path). With O_DIRECT, every request does.</para>
-/// <para>After a failed flush, every flush and FUA write fails until the file is reopened. Disposing does not flush.</para>
+/// <para>After a failed flush, every flush and FUA write fails until the file is reopened. That includes a failed flush of the
+/// <see cref="DiskCache"/> by another file, if this one has recent changes. Disposing does not flush.</para>
 /// </remarks>
 public sealed class RawFile : ILocalDisk
 {
@@ -24,14 +25,15 @@ public sealed class RawFile : ILocalDisk
     private long lengthBytes;
     private volatile bool closed;
 
-    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, FlushNote? slowFlush = null)
+    internal RawFile(FileDescriptor descriptor, FileDescriptor witness, FileFacts facts, int maxWorkers, FlushNote? note = null)
     {
         this.descriptor = descriptor;
         this.witness = witness;
         this.facts = facts;
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), maxWorkers);
-        durability = new Durability(descriptor, witness, SyncData, slowFlush);
+        durability = new Durability(descriptor, witness, SyncData, note);
+        durability.Cache.FlushFailed += durability.OnCacheFailed;
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
         Capabilities = new DeviceCapabilities(
@@ -117,7 +119,7 @@ public sealed class RawFile : ILocalDisk
 
         try
         {
-            return new(HidesTruncation(offsetBytes + source.Length) ? BlockStatus.IoError : descriptor.Write(offsetBytes, source.Span));
+            return new(HidesTruncation(offsetBytes + source.Length) ? BlockStatus.IoError : WriteBytes(offsetBytes, source.Span, null));
         }
         finally
         {
@@ -190,6 +192,7 @@ public sealed class RawFile : ILocalDisk
         try
         {
             BlockStatus status = descriptor.SetLength(newLengthBytes);
+            durability.NoteChange();
             if (status == BlockStatus.Ok)
             {
                 Volatile.Write(ref lengthBytes, newLengthBytes);
@@ -207,6 +210,7 @@ public sealed class RawFile : ILocalDisk
     {
         closed = true;
         await workers.StopAsync();
+        durability.Cache.FlushFailed -= durability.OnCacheFailed;
         if (FlushFailure != BlockStatus.Ok)
         {
             // These pages look clean and are not on the disk. If they stayed in the cache, ext4 would lose even what is written over them
@@ -337,7 +341,7 @@ public sealed class RawFile : ILocalDisk
         bool isDirect = facts.ReadPath == ReadPath.Direct;
         if (isDurable && (!isDirect || direct.IsAligned(request.Range.Offset, request.Memory.Span)))
         {
-            return durability.WriteThrough(request.Range.Offset, request.Memory.Span);
+            return durability.WriteThrough(request.Range.Offset, request.Memory);
         }
 
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));
@@ -363,24 +367,40 @@ public sealed class RawFile : ILocalDisk
         return status;
     }
 
-    private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer bounce) =>
-        facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce) : descriptor.Write(offsetBytes, source);
+    /// <param name="bounce">Only O_DIRECT needs it.</param>
+    private BlockStatus WriteBytes(long offsetBytes, ReadOnlySpan<byte> source, BounceBuffer? bounce)
+    {
+        durability.NoteChange();
+        BlockStatus status =
+            facts.ReadPath == ReadPath.Direct ? direct.Write(offsetBytes, source, bounce!) : descriptor.Write(offsetBytes, source);
+        durability.NoteChange();
+        return status;
+    }
 
     /// <summary>A deleted or truncated file has lost data, although Linux syncs it without an error.</summary>
-    private BlockStatus SyncData() => IsDeletedOrTruncated ? BlockStatus.IoError : descriptor.SyncData();
+    private BlockStatus SyncData() => FailIfTruncated() ? BlockStatus.IoError : descriptor.SyncData();
 
-    private bool IsDeletedOrTruncated => descriptor.IsDeletedOrShorterThan(facts.IsBlockDevice ? 0 : LengthBytes);
+    private bool FailIfTruncated()
+    {
+        bool isDamaged = descriptor.IsDeletedOrShorterThan(facts.IsBlockDevice ? 0 : LengthBytes);
+        if (isDamaged)
+        {
+            durability.Fail();
+        }
 
-    /// <summary>The sync fails at once, and so sets <see cref="FlushFailure"/>.</summary>
-    private bool FailIfTruncated() => IsDeletedOrTruncated && durability.Sync() != BlockStatus.Ok;
+        return isDamaged;
+    }
 
     /// <summary>A write of the last byte would restore the length. The lost part would then read as zeroes, without an error.</summary>
     private bool HidesTruncation(long endBytes) => endBytes == LengthBytes && FailIfTruncated();
 
     private BlockStatus NoteIfTruncated(BlockStatus read) => read != BlockStatus.Ok && FailIfTruncated() ? BlockStatus.IoError : read;
 
-    private BlockStatus Synced(IoRequest request, BlockStatus status) =>
-        status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;
+    private BlockStatus Synced(IoRequest request, BlockStatus status)
+    {
+        durability.NoteChange();
+        return status == BlockStatus.Ok && (request.Flags & RequestFlags.ForceUnitAccess) != 0 ? durability.Sync() : status;
+    }
 }
 
 public sealed record RawFileOptions
@@ -396,8 +416,8 @@ public sealed record RawFileOptions
     /// <summary>Maximum number of I/O threads, 1 to 64.</summary>
     public int MaxWorkers { get; init; } = 8;
 
-    /// <summary>Lets the next process detect that this one died during a slow flush.</summary>
-    public FlushNote? SlowFlush { get; init; }
+    /// <summary>Lets the next process detect that this one died during a flush, or that a flush failed.</summary>
+    public FlushNote? FlushNote { get; init; }
 
     public static RawFileOptions Default { get; } = new();
 }

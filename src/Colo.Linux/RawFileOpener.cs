@@ -69,7 +69,7 @@ internal static class RawFileOpener
             }
 
             afterLock(descriptor);
-            options.SlowFlush?.Recover(descriptor);
+            options.FlushNote?.Recover(descriptor);
             if (!options.DirectIo && descriptor.FileSystemMagic() == Constants.EXT4_SUPER_MAGIC)
             {
                 descriptor.AvoidLargeFolios();
@@ -79,7 +79,7 @@ internal static class RawFileOpener
             int witness = Libc.Open(fullPath, Constants.O_RDONLY | Constants.O_NONBLOCK | Constants.O_CLOEXEC, 0);
             return witness < 0
                 ? throw OpenFailed(fullPath, options, Marshal.GetLastPInvokeError())
-                : new RawFile(descriptor, new(witness), facts, options.MaxWorkers, options.SlowFlush);
+                : new RawFile(descriptor, new(witness), facts, options.MaxWorkers, options.FlushNote);
         }
         catch
         {

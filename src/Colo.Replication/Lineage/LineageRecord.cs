@@ -74,6 +74,9 @@ public sealed record LineageRecord
     /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
     public bool HasRebooted { get; init; }
 
+    /// <summary>This secondary's agent has died in a flush since the last attach. The disk may have failed that flush unnoticed.</summary>
+    public bool HasInterruptedFlush { get; init; }
+
     /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>
     internal bool MayBeReverted => Attached && (HasNewLife || HasRebooted);
 

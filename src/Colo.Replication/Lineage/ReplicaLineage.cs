@@ -98,6 +98,9 @@ public sealed class ReplicaLineage
         record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask
         : WriteAsync(record with { MayMissWrites = true }));
 
+    /// <summary>The next resync of this secondary includes the extents that it had not flushed.</summary>
+    internal ValueTask NoteInterruptedFlushAsync() => ChangeAsync(() => WriteAsync(record with { HasInterruptedFlush = true }));
+
     /// <summary>Shows that the files can be written, and replaces a damaged record. Changes nothing.</summary>
     public async ValueTask RewriteAsync()
     {
@@ -284,7 +287,7 @@ public sealed class ReplicaLineage
     internal ValueTask<LineageAnnouncement> BeginAttachAsync(
         AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
     {
-        bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode;
+        bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode || peer.Record.HasInterruptedFlush;
         LineageRecord next = (peerNode == record.PeerNode ? record : record.LeavePeer()) with
         {
             Attached = true,
@@ -424,6 +427,7 @@ public sealed class ReplicaLineage
             Life = life,
             HasNewLife = false,
             HasRebooted = false,
+            HasInterruptedFlush = false,
             NeedsVerify = false,
             IsRolledBack = false,
         });

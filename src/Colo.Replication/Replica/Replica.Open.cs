@@ -45,6 +45,7 @@ public sealed partial class Replica
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();
+            await (files.HasInterruptedFlush ? opened.NoteInterruptedFlushAsync() : ValueTask.CompletedTask);
             secondary = await SecondaryRole.OpenAsync(environment, metadata, files, opened, OnStale, () => LostFlush is not null);
         }
         else

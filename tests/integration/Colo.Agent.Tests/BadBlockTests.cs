@@ -1,4 +1,7 @@
+using Colo.Agent.Tests.Fronts;
+using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Nbd.Client;
 using Colo.Testing;
 using Grpc.Core;
 using static Colo.Agent.Tests.AgentPair;
@@ -51,12 +54,16 @@ public sealed class BadBlockTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
         Action heal = pair.DiskOfA!.BreakFilesNamed(file);
 
-        await pair.B.KillAsync();
+        // The map is written only if a write is in flight.
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        await pair.B.SignalAsync("STOP");
+        Task<BlockStatus> write = guest.FillAsync(0x22);
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).SuspendedReason.Contains(file), "a names the file");
+        await pair.B.KillAsync();
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
 
         heal();
-        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x22, "1M", "64k");
+        (await write).ShouldBe(BlockStatus.Ok);
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.Stale);
     }
 

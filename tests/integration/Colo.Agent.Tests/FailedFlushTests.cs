@@ -78,6 +78,46 @@ public class FailedFlushTests
     }
 
     [Fact]
+    public async Task A_failed_flush_of_one_volume_also_repairs_the_unflushed_writes_of_another_volume_in_that_pool()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        (string flushing, string other) = (await pair.CreateAsync("flushing"), await pair.CreateAsync("other"));
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(other));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await ZeroFirstBlockAsync(pair.A.DiskPath(other));
+        int failures = 1;
+        pair.DiskOfA!.FailFlushesOf("disk.raw", () => Interlocked.Exchange(ref failures, 0) == 1);
+        await Guest.IoAsync(pair.A.GuestUri(flushing), "write 0 4k", "flush");
+
+        (await pair.A.StatusAsync(other)).Fault.ShouldContain("a flush failed");
+        await guest.ShouldHoldAsync(0x11);
+        await pair.A.Client.PrepareAsync(Request(other, 1, Role.Primary));
+        (await Guest.IoAsync(pair.A.GuestUri(other), "write 1M 4k", "flush")).ExitCode.ShouldBe(0, "nothing is lost");
+        await Guest.ExpectDiskAsync(pair.A.DiskPath(other), 0x11, "0", "4k");
+    }
+
+    [Fact]
+    public async Task A_secondary_that_dies_in_a_flush_gets_its_unflushed_writes_again()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("killed");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        // A real flush that waits for the kill could count as slow, which has its own marker.
+        await pair.B.KillAsync();
+        await File.WriteAllBytesAsync(Path.Combine(pair.B.BufferDirectory, pair.B.Node, uid, "flush.slow.running"), []);
+        await ZeroFirstBlockAsync(pair.B.DiskPath(uid));
+        (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
+
+        await pair.B.StartAsync();
+        await StartAndAttachAsync(pair, uid, wait: true);
+
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
+    [Fact]
     public async Task A_verify_that_meets_a_lost_write_keeps_the_good_copy_and_the_guest_reads_from_that()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
@@ -85,7 +125,7 @@ public class FailedFlushTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), 0x11, "0", "64k");
 
         // After a failed writeback, reads return the older content, and only the next flush reports an error.
-        (await Tool.RunAsync("dd", "if=/dev/zero", $"of={pair.A.DiskPath(uid)}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
+        await ZeroFirstBlockAsync(pair.A.DiskPath(uid));
         await pair.DiskOfA!.FailFileFlushesAsync();
         await pair.A.Client.VerifyAsync(new VerifyRequest { Volume = Ref(uid, 1), Id = "first" });
         await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Verify.State != VerifyState.Running, "the verify ends");
@@ -239,8 +279,11 @@ public class FailedFlushTests
             "/usr/bin/python3", "-m", "nbd", "-u", pair.A.GuestUri(uid), "-c", "h.pwrite(bytes(512), 65536, nbd.CMD_FLAG_FUA)");
         await heal();
         (await pair.A.StatusAsync(uid)).Fault.ShouldContain("disk.raw: a flush failed");
-        (await Tool.RunAsync("dd", "if=/dev/zero", $"of={pair.A.DiskPath(uid)}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
+        await ZeroFirstBlockAsync(pair.A.DiskPath(uid));
     }
+
+    private static async Task ZeroFirstBlockAsync(string disk) =>
+        (await Tool.RunAsync("dd", "if=/dev/zero", $"of={disk}", "bs=4k", "count=1", "conv=notrunc")).EnsureSuccess();
 
     private static async Task StartAndAttachAsync(AgentPair pair, string uid, bool wait)
     {

@@ -64,7 +64,7 @@ public sealed class FailedSyncTests : IAsyncLifetime
         await File.WriteAllBytesAsync(path, new byte[Pages * 4096]);
         await File.WriteAllBytesAsync(directory.File("note"), []);
 
-        await using RawFile opened = RawFile.Open(path, new() { SlowFlush = new(directory.File("note")) });
+        await using RawFile opened = RawFile.Open(path, new() { FlushNote = new(directory.File("note")) });
 
         // The open itself reads a few pages.
         string cached = (await Tool.RunAsync("fincore", "--noheadings", "--output", "PAGES", path)).EnsureSuccess();
@@ -80,11 +80,11 @@ public sealed class FailedSyncTests : IAsyncLifetime
         FlushNote note = new(directory.File("note"));
         Func<Task> heal = await disk.FailFileFlushesAsync();
 
-        Should.Throw<IOException>(() => RawFile.Open(path, new() { SlowFlush = note })).Message.ShouldContain("opened again");
+        Should.Throw<IOException>(() => RawFile.Open(path, new() { FlushNote = note })).Message.ShouldContain("opened again");
         note.HasFailed.ShouldBeTrue();
 
         await heal();
-        await using RawFile opened = RawFile.Open(path, new() { SlowFlush = note });
+        await using RawFile opened = RawFile.Open(path, new() { FlushNote = note });
         note.HasFailed.ShouldBeFalse();
     }
 
@@ -100,6 +100,73 @@ public sealed class FailedSyncTests : IAsyncLifetime
         state.Write([3]);
 
         new AtomicFile(path, "TERM").Read(minimumSequence: first + 1)!.Bytes.ToArray().ShouldBe([3]);
+    }
+
+    [Theory]
+    [InlineData("flush")]
+    [InlineData("FUA write")]
+    [InlineData("state file")]
+    public async Task A_failed_flush_of_the_disks_cache_fails_its_other_files_that_have_unflushed_writes(string call)
+    {
+        FlushNote note = new(directory.File("note"));
+        await using RawFile first = RawFile.Create(Path.Combine(disk.Directory, "first"), 4096);
+        await using RawFile second = RawFile.Create(Path.Combine(disk.Directory, "second"), 4096, options: new() { FlushNote = note });
+        await using RawFile elsewhere = RawFile.Create(directory.File("elsewhere"), 4096);
+        await using RawFile idle = RawFile.Create(Path.Combine(disk.Directory, "idle"), 4096);
+        await second.WriteAsync(0, new byte[512]);
+        await elsewhere.WriteAsync(0, new byte[512]);
+
+        Func<Task> heal = await disk.FailFileFlushesAsync();
+        if (call == "state file")
+        {
+            Should.Throw<StateFileException>(() => new AtomicFile(Path.Combine(disk.Directory, "state"), "TERM").Write([1]));
+        }
+        else
+        {
+            (await (call == "flush" ? first.FlushAsync() : first.WriteAsync(0, new byte[512], RequestFlags.ForceUnitAccess)))
+                .ShouldBe(BlockStatus.IoError);
+        }
+
+        await heal();
+
+        (await second.FlushAsync()).ShouldBe(BlockStatus.IoError);
+        note.HasFailed.ShouldBeTrue("the next process must learn of it too");
+        (await elsewhere.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        (await idle.FlushAsync()).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task A_failed_writeback_or_a_truncated_file_does_not_fail_the_other_files_of_that_disk()
+    {
+        await using FaultyDisk cached = await FaultyDisk.CreateAsync(directory.File("cached"), "colo-test", true, cachesWrites: true);
+        await using RawFile other = RawFile.Create(Path.Combine(cached.Directory, "other"), 4096);
+        await using RawFile bad = RawFile.Create(Path.Combine(cached.Directory, "bad"), 4096);
+        await using RawFile cut = RawFile.Create(Path.Combine(cached.Directory, "cut"), 4096);
+        using FileStream state = new(Path.Combine(cached.Directory, "bad state"), FileMode.Create, FileAccess.Write, FileShare.None, 0);
+        cached.BreakFilesNamed("bad");
+        (await Tool.RunAsync("truncate", "--size=0", cut.Path)).EnsureSuccess();
+        (await bad.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
+        (await other.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
+        state.Write(new byte[4096]);
+
+        (await bad.FlushAsync()).ShouldBe(BlockStatus.IoError);
+        (await cut.FlushAsync()).ShouldBe(BlockStatus.IoError);
+        Should.Throw<IOException>(() => FileSync.Flush(state.SafeFileHandle, state.Name));
+
+        (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);
+    }
+
+    [Fact]
+    public async Task A_fua_write_to_a_bad_block_does_not_fail_the_other_files_of_that_disk()
+    {
+        await using RawFile other = RawFile.Create(Path.Combine(disk.Directory, "other"), 4096);
+        await using RawFile bad = RawFile.Create(Path.Combine(disk.Directory, "bad"), 4096);
+        (await other.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
+        disk.BreakFile(bad.Path);
+
+        (await bad.WriteAsync(0, new byte[512], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
+
+        (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);
     }
 
     [Fact]

@@ -86,7 +86,7 @@ public sealed class ThinPoolTests : IAsyncLifetime
         Assert.SkipWhen(File.ReadAllBytes(disk).All(b => b == 0), "the kernel has already evicted the pages");
         File.WriteAllBytes(marker, []);
 
-        await using RawFile file = RawFile.Open(disk, new() { SlowFlush = new(marker) });
+        await using RawFile file = RawFile.Open(disk, new() { FlushNote = new(marker) });
 
         byte[] read = new byte[Block];
 

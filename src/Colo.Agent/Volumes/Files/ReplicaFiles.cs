@@ -15,13 +15,14 @@ public sealed class ReplicaFiles : IReplicaFiles
     public const string StateFileName = "replica.state";
     private const string DiskFileName = "disk.raw";
     private const string GuardFileName = "replica.seen";
-    private const string SlowFlushFileName = "flush.slow";
+    private const string FlushNoteFileName = "flush.slow";
     private const string BufferDirectoryName = "buffer";
 
     private readonly AgentOptions options;
     private readonly BufferMemory memory;
     private readonly string uid;
     private string cacheLife = BootId.Current;
+    private long failedCacheFlushesAtOpen;
 
     public ReplicaFiles(AgentOptions options, BufferMemory memory, string pool, string uid)
     {
@@ -92,7 +93,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     public async Task GrowAsync(long formerBytes, long sizeBytes)
     {
         // The flush may also report an earlier failed writeback. The note passes that on to the next open.
-        await using (RawFile disk = await FileThread.RunAsync(() => RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) })))
+        await using (RawFile disk = await FileThread.RunAsync(() => RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath) })))
         {
             if (disk.LengthBytes < formerBytes || disk.LengthBytes > sizeBytes)
             {
@@ -108,7 +109,7 @@ public sealed class ReplicaFiles : IReplicaFiles
             }
         }
 
-        await await FileThread.RunAsync(() => LineageStore.GrowAsync(Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }));
+        await await FileThread.RunAsync(() => LineageStore.GrowAsync(Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }));
         await FileThread.RunAsync(() =>
         {
             EpochStore.Grow(Buffer(BufferMedium.Memory), sizeBytes);
@@ -117,19 +118,21 @@ public sealed class ReplicaFiles : IReplicaFiles
     }
 
     /// <summary>Kept in tmpfs, so that it can be written while the disk hangs.</summary>
-    private string SlowFlush => Path.Combine(Buffer(BufferMedium.Memory), SlowFlushFileName);
+    private string DiskNotePath => Path.Combine(Buffer(BufferMedium.Memory), FlushNoteFileName);
 
-    private string SlowMapFlush => Path.Combine(Buffer(BufferMedium.Memory), "map-" + SlowFlushFileName);
+    private string MapNotePath => Path.Combine(Buffer(BufferMedium.Memory), "map-" + FlushNoteFileName);
 
     public bool HasLostMap => LineageStore.HasLostMap(Directory);
 
-    public bool HasFailedFlush => new FlushNote(SlowFlush).HasFailed;
+    public bool HasFailedFlush => new FlushNote(DiskNotePath).HasFailed;
+
+    public bool HasInterruptedFlush => new FlushNote(DiskNotePath).WasInterrupted || new FlushNote(MapNotePath).WasInterrupted;
 
     public string CacheLife(StoredReplica last)
     {
         bool wasMarked = CacheMark.IsSet(Disk);
         bool isUnbroken = last.BootId.StartsWith(BootId.Current, StringComparison.Ordinal)
-            && (last.Clean || (wasMarked && !Paths.Exists(SlowFlush) && !Paths.Exists(SlowMapFlush)));
+            && (last.Clean || (wasMarked && !Paths.Exists(DiskNotePath) && !Paths.Exists(MapNotePath)));
         return cacheLife = isUnbroken ? last.BootId : $"{BootId.Current}/{Guid.NewGuid().ToString("N")[..8]}";
     }
 
@@ -139,8 +142,20 @@ public sealed class ReplicaFiles : IReplicaFiles
         await DiskIdentityCheck.RequireAsync(this, metadata, log);
         await FileThread.RunAsync(() =>
         {
-            new FlushNote(SlowFlush).CheckInterruptedFlush(Disk);
-            new FlushNote(SlowMapFlush).CheckInterruptedFlush(Disk);
+            FlushNote disk = new(DiskNotePath), map = new(MapNotePath);
+            disk.CheckInterruptedFlush(Disk);
+            map.CheckInterruptedFlush(Disk);
+            if (metadata.Current is { Clean: false, BootId.Length: > 0 } last)
+            {
+                // The disk may have discarded its cache unnoticed. A primary's recopy finds that if it reads from the disk.
+                disk.FlushFormerWrites(Disk, evicts: last.Spec.Role == Role.Primary);
+                map.FlushFormerWrites(Path.Combine(Directory, LineageStore.MapName), evicts: true);
+                if (DiskCache.Of(Disk).FailedFlushes != failedCacheFlushesAtOpen)
+                {
+                    // This starts a new life. The disk's own note would also fail a flush of the guest.
+                    map.SetFailed();
+                }
+            }
         });
     }
 
@@ -214,7 +229,7 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     public async Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
         await LineageStore.OpenAsync(
-            Directory, sizeBytes, new() { SlowFlush = new(SlowMapFlush) }, uid, isMapLost, FileIdentity.Of(Disk).Name);
+            Directory, sizeBytes, new() { FlushNote = new(MapNotePath) }, uid, isMapLost, FileIdentity.Of(Disk).Name);
 
     public string SetAside(bool isForGood)
     {
@@ -252,7 +267,10 @@ public sealed class ReplicaFiles : IReplicaFiles
 
         // These erase the signs of a lost cache. CacheLife has seen them, and the result is stored by now.
         CacheMark.Set(Disk);
-        RawFile disk = RawFile.Open(Disk, new() { SlowFlush = new(SlowFlush) });
+        new FlushNote(DiskNotePath).ForgetInterruptedFlush();
+        new FlushNote(MapNotePath).ForgetInterruptedFlush();
+        failedCacheFlushesAtOpen = DiskCache.Of(Disk).FailedFlushes;
+        RawFile disk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath) });
         if (disk.LengthBytes == spec.SizeBytes)
         {
             return disk;

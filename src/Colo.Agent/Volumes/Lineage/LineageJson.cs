@@ -121,6 +121,7 @@ internal static class LineageJson
         NeedsVerify = lineage.NeedsVerify,
         HasNewLife = lineage.HasNewLife,
         HasRebooted = lineage.HasRebooted,
+        HasInterruptedFlush = lineage.HasInterruptedFlush,
         Suspects = lineage.Suspects,
         AtRisk = lineage.AtRisk,
         Life = lineage.Life,
@@ -157,6 +158,7 @@ internal static class LineageJson
             NeedsVerify = lineage.NeedsVerify,
             HasNewLife = lineage.HasNewLife,
             HasRebooted = lineage.HasRebooted,
+            HasInterruptedFlush = lineage.HasInterruptedFlush,
             Suspects = lineage.Suspects,
             AtRisk = lineage.AtRisk,
             Life = lineage.Life,
@@ -206,6 +208,8 @@ internal sealed record StoredLineage
     public bool HasNewLife { get; init; }
 
     public bool HasRebooted { get; init; }
+
+    public bool HasInterruptedFlush { get; init; }
 
     public bool MayMissWrites { get; init; }
 

@@ -115,7 +115,7 @@ internal sealed class LineageMapFile : IAsyncDisposable
         LineageMapFile made = await CreateAsync(path, diskBytes, Sequence, extents, bits: null, options: null, replaced: this);
         await made.DisposeAsync();
         LineageMapFile opened =
-            await OpenAsync(path, diskBytes, options?.SlowFlush is { } note ? options with { SlowFlush = new(note.Path) } : options);
+            await OpenAsync(path, diskBytes, options?.FlushNote is { } note ? options with { FlushNote = new(note.Path) } : options);
         opened.Sequence = made.Sequence;
         return opened;
     }

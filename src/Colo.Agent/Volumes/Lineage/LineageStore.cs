@@ -15,8 +15,8 @@ namespace Colo.Agent.Volumes;
 /// </remarks>
 public sealed class LineageStore : IReplicaLineageFiles
 {
+    internal const string MapName = "lineage.map";
     private const string RecordName = "lineage.state";
-    private const string MapName = "lineage.map";
     private const string GuardName = "lineage.seen";
 
     /// <summary>Enough for a record that lists every extent of the activity log twice, with 8 digits each.</summary>

@@ -20,6 +20,9 @@ public interface IReplicaFiles
     /// <summary>A flush has failed since the disk was last opened, also in a former process.</summary>
     bool HasFailedFlush { get; }
 
+    /// <summary>The last process died in a flush. Valid from <see cref="CheckBeforeOpenAsync"/> until the disk is opened.</summary>
+    bool HasInterruptedFlush { get; }
+
     /// <summary>The bitmap is missing although there is a lineage record. The changed blocks are then unknown.</summary>
     bool HasLostMap => false;
 
@@ -48,7 +51,7 @@ public interface IReplicaFiles
     /// </summary>
     string CacheLife(StoredReplica last);
 
-    /// <summary>Checks the disk's identity, and whether a flush that the last process left unfinished has lost writes.</summary>
+    /// <summary>Checks the disk's identity. After a crash, flushes the files, notes lost writes and evicts a primary's pages.</summary>
     /// <exception cref="VolumeFaultException">The disk was replaced or modified, and no user has accepted it.</exception>
     Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log);
 

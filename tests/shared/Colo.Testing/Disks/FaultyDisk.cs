@@ -106,18 +106,18 @@ public sealed class FaultyDisk : IAsyncDisposable
         });
     }
 
-    /// <summary>The file has bad blocks: its reads, writes and flushes fail. A new file of the same name works.</summary>
+    /// <summary>The file has bad blocks: its reads and writes fail. A new file of the same name works.</summary>
     /// <returns>An action that ends the fault.</returns>
     public Action BreakFile(string path)
     {
         int file = Posix.Open(Path.Combine(Below, Path.GetRelativePath(Directory, path)), Posix.O_PATH);
         ulong inode = InodeOf(file) ?? throw new FileNotFoundException(path);
         _ = Posix.Close(file);
-        return FailFiles((_, other) => InodeOf(other) == inode);
+        return FailFiles((opcode, other) => opcode != FuseOpcode.Fsync && InodeOf(other) == inode);
     }
 
     /// <summary>Like <see cref="BreakFile"/>, for all present and future files whose name starts with the prefix.</summary>
-    public Action BreakFilesNamed(string prefix) => FailFiles((_, file) => IsNamed(file, prefix));
+    public Action BreakFilesNamed(string prefix) => FailFiles((opcode, file) => opcode != FuseOpcode.Fsync && IsNamed(file, prefix));
 
     /// <summary>Fails the flushes of files whose name starts with the prefix, whenever the condition holds.</summary>
     public Action FailFlushesOf(string prefix, Func<bool> condition) =>

@@ -27,6 +27,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public bool HasFailedFlush => Machine.Medium is { HasFailedFlush: true };
 
+    public bool HasInterruptedFlush => Machine.Medium is { HasInterruptedFlush: true } && parts.Mutant.SeesInterruptedFlush;
+
     public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Mutant.WaitsForState);
 
     public void Create()
@@ -74,6 +76,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
             FlushFailed = spec.Role == Role.Primary ? parts.World.Registers.FlushFailed : null,
         };
         Machine.OpenDisk = disk;
+        Machine.Medium!.HasInterruptedFlush = false;
         return new OpenedDisk(parts.Mutant.Wrap(disk, spec.Role, parts), disk, parts.Mutant);
     }
 
@@ -95,6 +98,12 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
                 VolumeFaultKind.Damaged,
                 $"the disk is another file ({Machine.DiskIdentity}) than this replica's ({metadata.Current.DiskIdentity}): it "
                 + "was replaced or restored");
+        }
+
+        // The agent evicts the pages after every crash. That changes the content only in this case.
+        if (HasInterruptedFlush && metadata.Current.Spec.Role == Role.Primary)
+        {
+            Machine.Medium!.DropCache();
         }
 
         return Task.CompletedTask;

@@ -45,6 +45,9 @@ internal class Mutant
     /// <summary>A replica distrusts its disk after any failed flush, not only after a flush of the guest.</summary>
     public bool SeesFailedFlush { get; init; } = true;
 
+    /// <summary>A replica distrusts its unflushed writes if the last process died in a flush.</summary>
+    public bool SeesInterruptedFlush { get; init; } = true;
+
     /// <summary>If false, a write of the state file succeeds while the disk hangs.</summary>
     public bool WaitsForState { get; init; } = true;
 

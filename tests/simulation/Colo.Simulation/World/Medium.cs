@@ -56,6 +56,8 @@ internal sealed class Medium
     /// <summary>A flush has failed since the page cache was last dropped.</summary>
     public bool HasFailedFlush { get; private set; }
 
+    public bool HasInterruptedFlush { get; set; }
+
     /// <summary>Continues with zeroes up to the largest size, so that disks of different sizes can be compared.</summary>
     public ReadOnlySpan<byte> Content => cache;
 
@@ -162,6 +164,13 @@ internal sealed class Medium
         {
             dirty[sector] = false;
         }
+    }
+
+    /// <summary>The disk discards the unflushed sectors. No process gets the error.</summary>
+    public void InterruptFailingFlush()
+    {
+        Array.Clear(dirty);
+        HasInterruptedFlush = true;
     }
 
     /// <summary>Evicts the clean pages. Returns true if a sector loses content, because its writeback had failed.</summary>

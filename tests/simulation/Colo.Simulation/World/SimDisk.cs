@@ -85,6 +85,9 @@ internal sealed class SimDisk : IBlockDevice
 
     public void CancelFailedWriteback() => failedWriteback = null;
 
+    /// <summary>Another file's flush has failed. The disk counts as failed without a flush of its own, as RawFile does.</summary>
+    public void LoseCache() => Lose(medium.DirtySectors());
+
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
     {
         BlockStatus refused = this.CheckRead(offsetBytes, destination.Length);
@@ -186,14 +189,19 @@ internal sealed class SimDisk : IBlockDevice
 
         if (dice.Chance(faults.FlushFails) || failedWriteback is not null)
         {
-            medium.MarkClean(sectors);
-            HasFailedFlush = faults.HasFailedFlush = true;
-            FlushFailed?.Invoke();
+            Lose(sectors);
             return BlockStatus.IoError;
         }
 
         medium.MakeDurable(sectors);
         return BlockStatus.Ok;
+    }
+
+    private void Lose(int[] sectors)
+    {
+        medium.MarkClean(sectors);
+        HasFailedFlush = faults.HasFailedFlush = true;
+        FlushFailed?.Invoke();
     }
 
     private ValueTask<BlockStatus> DoAsync(Func<BlockStatus> what, TimeSpan least = default)

@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
+using Colo.Blocks;
+using Colo.Linux.Native;
+
+namespace Colo.Linux;
+
+/// <summary>
+/// The write cache of a disk, which all files of its file system share. A disk that fails to flush it may have discarded writes of any
+/// file. Linux reports that only to the call that sent the flush, so this class notifies the other files of the process.
+/// </summary>
+/// <remarks>A failed writeback does not count. It concerns one file, and Linux reports it to that file.</remarks>
+public sealed class DiskCache
+{
+    private static readonly ConcurrentDictionary<(uint Major, uint Minor), DiskCache> ByDevice = new();
+
+    private readonly Lock gate = new();
+    private long failedFlushes;
+
+    private DiskCache()
+    {
+    }
+
+    /// <summary>Raised on the thread whose flush has failed.</summary>
+    internal event Action? FlushFailed;
+
+    /// <summary>Counted since the start of this process.</summary>
+    public long FailedFlushes => Interlocked.Read(ref failedFlushes);
+
+    /// <summary>Finds the disk that stores the path. Returns a cache that never fails if the path cannot be read.</summary>
+    public static DiskCache Of(string path) => Of(Constants.AT_FDCWD, path);
+
+    internal static DiskCache Of(SafeHandle file) => Of((int)file.DangerousGetHandle(), "");
+
+    /// <summary>An fsync that also notifies the other files if the disk's flush has failed.</summary>
+    /// <returns>0 or an errno.</returns>
+    internal static int Sync(SafeHandle file)
+    {
+        // The writeback has its own call, so that its errors can be recognized.
+        const uint WriteAndWait =
+            Constants.SYNC_FILE_RANGE_WAIT_BEFORE | Constants.SYNC_FILE_RANGE_WRITE | Constants.SYNC_FILE_RANGE_WAIT_AFTER;
+        int writeback = WritebackError(file, WriteAndWait);
+        int errno;
+        do
+        {
+            errno = Libc.Fsync(file) < 0 ? Marshal.GetLastPInvokeError() : 0;
+        }
+        while (errno == Errno.EINTR);
+
+        if (errno != 0 && Errno.ToStatus(errno) == BlockStatus.IoError)
+        {
+            Of(file).NoteError(concernsOneFile: () => writeback != 0);
+        }
+
+        return writeback != 0 ? writeback : errno;
+    }
+
+    /// <summary>Linux reports each error once to each descriptor. The call sends no flush to the disk.</summary>
+    internal static bool HasFailedWriteback(SafeHandle file) => WritebackError(file, Constants.SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
+
+    /// <summary>Call this at once after a sync has returned an I/O error.</summary>
+    internal void NoteError(Func<bool> concernsOneFile)
+    {
+        lock (gate)
+        {
+            if (!concernsOneFile())
+            {
+                Interlocked.Increment(ref failedFlushes);
+                FlushFailed?.Invoke();
+            }
+        }
+    }
+
+    /// <summary>Returns when all errors so far have been passed on. A successful flush calls it before it completes.</summary>
+    internal void WaitForErrors()
+    {
+        gate.Enter();
+        gate.Exit();
+    }
+
+    /// <summary>Returns 0 also if the call is forbidden or unsupported. A failed writeback then counts as a failed flush.</summary>
+    private static int WritebackError(SafeHandle file, uint flags) =>
+        Libc.SyncFileRange(file, 0, 0, flags) < 0 && Marshal.GetLastPInvokeError() is var errno
+            and not (Errno.EPERM or Errno.EINVAL or Errno.ENOSYS or Errno.EOPNOTSUPP or Errno.ESPIPE)
+            ? errno
+            : 0;
+
+    private static unsafe DiskCache Of(int descriptor, string path)
+    {
+        StatxBuffer stat;
+        if (Libc.Statx(descriptor, path, Constants.AT_EMPTY_PATH | Constants.AT_STATX_DONT_SYNC, Constants.STATX_TYPE, &stat) < 0)
+        {
+            return new();
+        }
+
+        bool isBlockDevice = (stat.Mode & Constants.S_IFMT) == Constants.S_IFBLK;
+        return ByDevice.GetOrAdd(
+            isBlockDevice ? (stat.RdevMajor, stat.RdevMinor) : (stat.FileDeviceMajor, stat.FileDeviceMinor), static _ => new());
+    }
+}
