@@ -43,6 +43,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
         "case:a secondary is reverted to a hot snapshot", "case:a secondary is reverted to a cold snapshot",
         "case:a reverted primary is attached after a failover", "case:a reverted primary is attached without a failover",
         "case:a reverted copy restarts before its attach", "case:a reverted copy returns alone", "case:a replaced copy is promoted",
+        "case:the disk of a primary discards its cache", "case:the disk of a secondary discards its cache",
         "case:the record is restored after the promotion of a switchover",
     ];
 

@@ -25,6 +25,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["former-connection-not-cut"] = 203,
         ["forward-error-swallowed"] = 11,
         ["hung-disk-not-noticed"] = 34,
+        ["interrupted-flush-not-seen"] = 121,
         ["no-answer-is-yes"] = 9,
         ["old-term-forwards-taken"] = 15,
         ["older-copy-serves"] = 127,

@@ -196,6 +196,12 @@ internal enum FaultKind
 
     /// <summary>The operator dies after one of the steps of a switchover. The record is then restored to the time before it.</summary>
     RecordRestoredInSwitchover,
+
+    /// <summary>The disk fails a flush and discards its own cache. The agent dies before it gets the error.</summary>
+    KilledInFailingFlush,
+
+    /// <summary>The disk discards its own cache, and reports that only to a flush of another volume.</summary>
+    FlushOfOtherVolumeFails,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

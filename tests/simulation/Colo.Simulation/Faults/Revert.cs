@@ -9,8 +9,8 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Faults;
 
 /// <summary>
-/// One fault that reverts a node or the record to a snapshot. The product survives that only with the help of the other copy. So these
-/// faults run one by one, after the volume has recovered from all others.
+/// One fault that reverts a node, a disk's cache or the record to an older state. The product survives that only with the help of the
+/// other copy. So these faults run one by one, after the volume has recovered from all others.
 /// </summary>
 internal sealed class Revert(SimWorld world, Fault fault)
 {
@@ -70,6 +70,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.RecordRestoredInSwitchover => RestoreRecordInSwitchoverAsync(),
             FaultKind.ForcedToHalfCopiedDisk => ForceToHalfCopiedAsync(),
             FaultKind.CheckpointsStopped => StopCheckpointsAsync(),
+            FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails => LoseDiskCacheAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -365,6 +366,41 @@ internal sealed class Revert(SimWorld world, Fault fault)
         await UntilAsync(() => world.Arbiter.Stored == Record && IsInSync);
 
         bool IsFenced() => former.Agent!.Volume.Status().State == ReplicaState.Fenced;
+    }
+
+    /// <summary>The page cache hides the loss. So the check evicts it when the volume has recovered.</summary>
+    private async Task LoseDiskCacheAsync()
+    {
+        Machine machine = fault.Node == Record.Primary ? Primary : Secondary;
+        world.Guests.Single(g => g.Node == Record.Primary).WriteBurst();
+        if (!await UntilAsync(() => IsInSync && machine.Medium!.DirtySectors().Length > 0, StepPollPause))
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        world.Coverage.Count($"case:the disk of a {(machine == Primary ? "primary" : "secondary")} discards its cache");
+        PauseGuests(true);
+        long attaches = machine.Attaches;
+        if (fault.Kind == FaultKind.KilledInFailingFlush)
+        {
+            power.Kill(machine);
+            machine.Medium!.InterruptFailingFlush();
+            await process.Time.DelayAsync(fault.Lasts);
+            power.StartAgent(machine);
+        }
+        else
+        {
+            machine.OpenDisk!.LoseCache();
+        }
+
+        bool hasRecovered = await UntilAsync(() => machine.Attaches > attaches && IsInSync
+            && Primary.Agent!.Volume.Primary!.Replica.ResyncProgress is not { State: ResyncState.Copying });
+        PauseGuests(false);
+        if (hasRecovered && machine.Medium!.DropCache())
+        {
+            world.Violated(new("9 the copies are equal", $"{machine.Node} is in sync, but has some writes only in its page cache"));
+        }
     }
 
     private async Task ForceToHalfCopiedAsync()

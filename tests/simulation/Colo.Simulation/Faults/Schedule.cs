@@ -36,6 +36,7 @@ internal static class Schedule
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
         FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
+        FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -66,7 +67,7 @@ internal static class Schedule
     /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
     public static bool IsRevert(Fault fault) =>
         fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
-            or FaultKind.RecordRestoredInSwitchover
+            or FaultKind.RecordRestoredInSwitchover or FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails
         || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -147,6 +148,9 @@ internal static class Schedule
         Add("stopped checkpoints", stops, FaultKind.CheckpointsStopped, length, (10, 20));
         double restores = seed % 1000 is (>= 80 and < 110) or (>= 700 and < 800) ? 1 : 0;
         Add("restores in a switchover", restores, FaultKind.RecordRestoredInSwitchover, length, (0, 0));
+        double lostCaches = seed % 1000 is (>= 120 and < 149) or (>= 450 and < 500) && Profile.Of(seed).KeepsLineage ? 1 : 0;
+        Add("kills in a failing flush", lostCaches, FaultKind.KilledInFailingFlush, length, (0, 6), onAnyNode: true);
+        Add("flushes of other volumes", lostCaches, FaultKind.FlushOfOtherVolumeFails, length, (0, 0), onAnyNode: true);
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -44,6 +44,7 @@ internal static class Planted
         ["resync-skips-local-flush"] = () => new SkipsFlush(primary => primary.ResyncProgress is { State: ResyncState.Copying }),
         ["verify-skips-local-flush"] = () => new SkipsFlush(primary => primary.VerifyProgress is { State: VerifyState.Running }),
         ["failed-flush-not-seen"] = () => new Mutant { SeesFailedFlush = false },
+        ["interrupted-flush-not-seen"] = () => new Mutant { SeesInterruptedFlush = false },
         ["former-connection-not-cut"] = () => new Mutant { CutsFormerConnection = false },
         ["ended-guests-request-carried-out"] = () => new Mutant { EndsRequestsWithGuest = false },
         ["dead-guests-late-writes-taken"] = () => new Mutant { ProbesFormerGuests = false },
