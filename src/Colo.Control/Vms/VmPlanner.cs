@@ -226,7 +226,9 @@ public static class VmPlanner
             {
                 Failover = failover,
                 Secondary = failover is { Reboots: false } ? record.Secondary : null,
-                PrimaryFailure = Failure(input, reason, earlierFailures),
+
+                // The guest survives a takeover, so that does not lengthen the pause before a later boot.
+                PrimaryFailure = Failure(input, reason, failover is { Reboots: false } ? Math.Max(0, earlierFailures - 1) : earlierFailures),
             },
             new("PrimaryLost", Sentence(reason), IsWarning: true));
     }

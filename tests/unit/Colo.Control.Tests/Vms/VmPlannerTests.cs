@@ -252,6 +252,17 @@ public sealed class VmPlannerTests
     }
 
     [Fact]
+    public void A_takeover_does_not_count_as_a_crash()
+    {
+        VmRecord record = Pair.Record with { Primary = OnA with { CreationTime = Now }, PrimaryFailure = new() { Count = 1 } };
+
+        VmRecord next = VmPlanner.Plan(Pair with { Record = record, Primary = Reports(VmState.Failed) }).Next!;
+
+        next.Failover!.Reboots.ShouldBeFalse();
+        next.PrimaryFailure!.Count.ShouldBe(1);
+    }
+
+    [Fact]
     public void A_deleted_vm_is_shut_down_and_then_powered_off()
     {
         VmInput deleted = Settle(Pair with { IsDeleted = true });
