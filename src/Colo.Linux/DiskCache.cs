@@ -30,6 +30,18 @@ public sealed class DiskCache
     /// <summary>Finds the disk that stores the path. Returns a cache that never fails if the path cannot be read.</summary>
     public static DiskCache Of(string path) => Of(Constants.AT_FDCWD, path);
 
+    /// <summary>For files that are not a <see cref="RawFile"/>. Call it after their flush.</summary>
+    /// <param name="failedFlushesAtWrite"><see cref="FailedFlushes"/> from before the first write that the flush covers.</param>
+    /// <exception cref="IOException">These writes may be lost.</exception>
+    public void RequireNoFailureSince(long failedFlushesAtWrite, string path)
+    {
+        WaitForErrors();
+        if (FailedFlushes != failedFlushesAtWrite)
+        {
+            throw new IOException($"{path}: written data may be lost, because the disk has failed to flush its cache", Errno.EIO);
+        }
+    }
+
     internal static DiskCache Of(SafeHandle file) => Of((int)file.DangerousGetHandle(), "");
 
     /// <summary>An fsync that also notifies the other files if the disk's flush has failed.</summary>

@@ -32,12 +32,17 @@ public sealed class ImageFile : IImageFile
     private const int Enospc = 28;
     private const int Efbig = 27;
     private const int Edquot = 122;
+    private const long NoWrites = -1;
 
     private readonly SafeFileHandle handle;
+    private readonly DiskCache cache;
     private BlockStatus flushFailure = BlockStatus.Ok;
 
+    /// <summary><see cref="DiskCache.FailedFlushes"/> at the first write since the last flush began.</summary>
+    private long failedFlushesAtWrite = NoWrites;
+
     private ImageFile(string path, SafeFileHandle handle, bool isReadOnly) =>
-        (Path, this.handle, IsReadOnly) = (path, handle, isReadOnly);
+        (Path, this.handle, IsReadOnly, cache) = (path, handle, isReadOnly, DiskCache.Of(path));
 
     public string Path { get; }
 
@@ -82,7 +87,10 @@ public sealed class ImageFile : IImageFile
     {
         try
         {
+            // A flush may begin while the write runs.
+            NoteWrite();
             RandomAccess.Write(handle, source, offsetBytes);
+            NoteWrite();
             return BlockStatus.Ok;
         }
         catch (Exception e) when (IsFailure(e))
@@ -109,7 +117,12 @@ public sealed class ImageFile : IImageFile
     {
         try
         {
+            long atWrite = Interlocked.Exchange(ref failedFlushesAtWrite, NoWrites);
             FileSync.Flush(handle, Path);
+            if (atWrite != NoWrites)
+            {
+                cache.RequireNoFailureSince(atWrite, Path);
+            }
         }
         catch (Exception e) when (IsFailure(e))
         {
@@ -120,6 +133,8 @@ public sealed class ImageFile : IImageFile
     }
 
     public void Dispose() => handle.Dispose();
+
+    private void NoteWrite() => Interlocked.CompareExchange(ref failedFlushesAtWrite, cache.FailedFlushes, NoWrites);
 
     private static bool IsFailure(Exception e) => e is IOException or ObjectDisposedException or UnauthorizedAccessException;
 

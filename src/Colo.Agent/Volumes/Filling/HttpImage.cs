@@ -83,8 +83,7 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
         {
             using (SafeFileHandle file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite))
             {
-                long length = await DownloadAsync(probe, file, token);
-                await FileThread.RunAsync(() => FileSync.Flush(file, path));
+                long length = await DownloadDurablyAsync(probe, file, path, token);
                 await target.VerifyAsync(length, (at, chunk) => RandomAccess.ReadAsync(file, chunk, at, token).AsTask(), token);
             }
 
@@ -100,6 +99,33 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
         {
             primary.DeleteDownloads();
             throw;
+        }
+    }
+
+    /// <summary>Also flushes a partial download, because the next attempt resumes it. Linux may forget an error of a closed file.</summary>
+    private async Task<long> DownloadDurablyAsync(HttpDownload probe, SafeFileHandle file, string path, CancellationToken token)
+    {
+        DiskCache cache = DiskCache.Of(path);
+        long failedFlushes = cache.FailedFlushes;
+        try
+        {
+            return await DownloadAsync(probe, file, token);
+        }
+        finally
+        {
+            if (token.IsCancellationRequested)
+            {
+                // A flush could delay the close of the replica.
+                File.Delete(path);
+            }
+            else
+            {
+                await FileThread.RunAsync(() =>
+                {
+                    FileSync.Flush(file, path);
+                    cache.RequireNoFailureSince(failedFlushes, path);
+                });
+            }
         }
     }
 
