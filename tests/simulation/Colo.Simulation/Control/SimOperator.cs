@@ -34,25 +34,30 @@ internal sealed class SimOperator
 
     public string Message { get; private set; } = "";
 
-    /// <param name="holders">The nodes that have a finalizer on the volume. They do not change while this operator runs.</param>
-    public static SimOperator Start(SimWorld world, params string[] holders)
+    public static SimOperator Start(SimWorld world)
     {
         SimOperator started = new(world);
-        world.Own(started.process, started.RunAsync(holders));
+        world.Own(started.process, started.RunAsync());
         return started;
     }
 
-    private async Task RunAsync(string[] holders)
+    private async Task RunAsync()
     {
         ReplicatedVolume volume = world.Volume;
         while (!process.IsDead)
         {
             VolumeIntent intent = world.Intent;
             volume = volume with { Spec = world.Volume.Spec };
-            ReconcileRequest request = new(volume, intent) { Candidates = world.Candidates, Pods = world.Users.Pods, Holders = holders };
+            ReconcileRequest request = new(volume, intent)
+            {
+                Candidates = world.Candidates, Pods = world.Users.Pods, Holders = world.Arbiter.Finalizers,
+            };
             VolumeObservation seen = await reconciler.ObserveAsync(request, CancellationToken.None);
             ReconcileDecision decision = await reconciler.PlanAsync(request, seen, CancellationToken.None);
+            ChangeFinalizers(nodes => nodes.Union(decision.Nodes));
             VolumeOutcome result = await reconciler.ExecuteAsync(request, decision, CancellationToken.None);
+            string[] named = result.Seen.Record is { } record ? [record.Primary, record.Secondary] : [];
+            ChangeFinalizers(nodes => nodes.Except(result.Deleted.Except(named)));
             volume = volume with { Status = result.Status };
             if (result.Plan is { } plan)
             {
@@ -83,6 +88,15 @@ internal sealed class SimOperator
 
             world.Settle(intent, result.Settled);
             await process.Time.DelayAsync(result.Worked ? TimeSpan.FromMilliseconds(1) : result.RequeueAfter);
+        }
+    }
+
+    /// <summary>Follows the real operator's FinalizerUpdater, but takes no time and never fails.</summary>
+    private void ChangeFinalizers(Func<string[], IEnumerable<string>> change)
+    {
+        if (!process.IsDead)
+        {
+            world.Arbiter.Finalizers = [.. change(world.Arbiter.Finalizers)];
         }
     }
 }

@@ -355,7 +355,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
         // The calls and updates in flight arrive before the restore.
         await DelayAsync(0.5, 5);
         world.Arbiter.Restore(old);
-        world.Operator = SimOperator.Start(world, former.Node, target.Node);
+        world.Operator = SimOperator.Start(world);
         if (await UntilAsync(() => IsFenced() || world.Arbiter.Stored == Record, StepPollPause) && IsFenced() && dice.Chance(0.5))
         {
             world.Coverage.Count("case:a released primary restarts after it has reported itself");

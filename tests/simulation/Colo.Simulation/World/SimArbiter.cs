@@ -11,6 +11,12 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
 
     private readonly List<VolumeRecord> former = [];
 
+    /// <summary>The finalizers at the last moment at which each record was stored.</summary>
+    private readonly Dictionary<VolumeRecord, string[]> formerFinalizers = [];
+
+    /// <summary>The nodes that have a finalizer on the volume.</summary>
+    public string[] Finalizers { get; set; } = [];
+
     /// <summary>The record that the product wrote last.</summary>
     public VolumeRecord? Record { get; private set; }
 
@@ -34,9 +40,14 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
     public void Lose() => Stored = null;
 
     /// <summary>Simulates a restore from a backup.</summary>
-    public void Restore(Dice which) => Stored = which.Pick(former);
+    public void Restore(Dice which) => Restore(which.Pick(former));
 
-    public void Restore(VolumeRecord old) => Stored = old;
+    /// <summary>An even revision restores the whole object, as a backup of etcd does. An odd one restores only the status.</summary>
+    public void Restore(VolumeRecord old)
+    {
+        Stored = old;
+        Finalizers = old.Revision % 2 == 0 ? formerFinalizers.GetValueOrDefault(old, Finalizers) : Finalizers;
+    }
 
     public void Edit(Dice which) => Stored = which.Chance(0.5)
         ? Stored! with { Primary = Stored.Secondary, Secondary = Stored.Primary }
@@ -70,6 +81,11 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
             $"record {next.Revision}: term {next.Term} primary {next.Primary} secondary {next.Secondary} {next.SecondaryState} by {by}");
         rules.Changed(Record, Stored, next);
         former.Add(next);
+        if (Stored is not null)
+        {
+            formerFinalizers[Stored] = Finalizers;
+        }
+
         (Record, Stored) = (next, next);
     }
 }
