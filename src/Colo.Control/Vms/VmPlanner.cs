@@ -228,7 +228,7 @@ public static class VmPlanner
                 Secondary = failover is { Reboots: false } ? record.Secondary : null,
 
                 // The guest survives a takeover, so that does not lengthen the pause before a later boot.
-                PrimaryFailure = Failure(input, reason, failover is { Reboots: false } ? Math.Max(0, earlierFailures - 1) : earlierFailures),
+                PrimaryFailure = Failure(input, reason, failover is { Reboots: false } ? earlierFailures - 1 : earlierFailures),
             },
             new("PrimaryLost", Sentence(reason), IsWarning: true));
     }

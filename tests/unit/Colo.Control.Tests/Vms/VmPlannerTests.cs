@@ -251,15 +251,17 @@ public sealed class VmPlannerTests
         VmPlanner.Plan(crashed with { Disks = Moved(2), Now = Now.AddSeconds(8) }).Next!.Primary!.Node.ShouldBe("b");
     }
 
-    [Fact]
-    public void A_takeover_does_not_count_as_a_crash()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public void A_takeover_does_not_count_as_a_crash(int crashes)
     {
-        VmRecord record = Pair.Record with { Primary = OnA with { CreationTime = Now }, PrimaryFailure = new() { Count = 1 } };
+        VmRecord record = Pair.Record with { Primary = OnA with { CreationTime = Now }, PrimaryFailure = new() { Count = crashes } };
 
         VmRecord next = VmPlanner.Plan(Pair with { Record = record, Primary = Reports(VmState.Failed) }).Next!;
 
         next.Failover!.Reboots.ShouldBeFalse();
-        next.PrimaryFailure!.Count.ShouldBe(1);
+        next.PrimaryFailure!.Count.ShouldBe(crashes);
     }
 
     [Fact]
