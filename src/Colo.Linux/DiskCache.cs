@@ -17,7 +17,7 @@ public sealed class DiskCache
     private readonly Lock gate = new();
     private long failedFlushes;
 
-    private DiskCache()
+    internal DiskCache()
     {
     }
 
@@ -51,7 +51,7 @@ public sealed class DiskCache
         // The writeback has its own call, so that its errors can be recognized.
         const uint WriteAndWait =
             Constants.SYNC_FILE_RANGE_WAIT_BEFORE | Constants.SYNC_FILE_RANGE_WRITE | Constants.SYNC_FILE_RANGE_WAIT_AFTER;
-        int writeback = WritebackError(file, WriteAndWait);
+        int writeback = WritebackError(file, 0, WriteAndWait);
         int errno;
         do
         {
@@ -67,10 +67,12 @@ public sealed class DiskCache
         return writeback != 0 ? writeback : errno;
     }
 
-    /// <summary>Linux reports each error once to each descriptor. The call sends no flush to the disk.</summary>
-    internal static bool HasFailedWriteback(SafeHandle file) => WritebackError(file, Constants.SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
+    /// <summary>Linux reports each error once to each descriptor, for any range. This one has no pages, so nothing is awaited.</summary>
+    internal static bool HasFailedWriteback(SafeHandle file) =>
+        WritebackError(file, fromBytes: 1L << 62, Constants.SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
 
     /// <summary>Call this at once after a sync has returned an I/O error.</summary>
+    /// <param name="concernsOneFile">Must not wait for the disk, because the flushes of all its files wait for the answer.</param>
     internal void NoteError(Func<bool> concernsOneFile)
     {
         lock (gate)
@@ -83,7 +85,7 @@ public sealed class DiskCache
         }
     }
 
-    /// <summary>Returns when all errors so far have been passed on. A successful flush calls it before it completes.</summary>
+    /// <summary>Returns when the errors that other threads are noting have been passed on.</summary>
     internal void WaitForErrors()
     {
         gate.Enter();
@@ -91,8 +93,8 @@ public sealed class DiskCache
     }
 
     /// <summary>Returns 0 also if the call is forbidden or unsupported. A failed writeback then counts as a failed flush.</summary>
-    private static int WritebackError(SafeHandle file, uint flags) =>
-        Libc.SyncFileRange(file, 0, 0, flags) < 0 && Marshal.GetLastPInvokeError() is var errno
+    private static int WritebackError(SafeHandle file, long fromBytes, uint flags) =>
+        Libc.SyncFileRange(file, fromBytes, 0, flags) < 0 && Marshal.GetLastPInvokeError() is var errno
             and not (Errno.EPERM or Errno.EINVAL or Errno.ENOSYS or Errno.EOPNOTSUPP or Errno.ESPIPE)
             ? errno
             : 0;

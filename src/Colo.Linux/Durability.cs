@@ -10,7 +10,7 @@ namespace Colo.Linux;
 /// </remarks>
 /// <param name="witness">The same file, opened separately. It still gets an error that a call on the descriptor has consumed.</param>
 internal sealed class Durability(
-    FileDescriptor descriptor, FileDescriptor witness, Func<BlockStatus> syncData, FlushNote? note = null)
+    FileDescriptor descriptor, FileDescriptor witness, DiskCache cache, Func<BlockStatus> syncData, FlushNote? note = null)
 {
     /// <summary>A flush that follows a failed one succeeds. The thread that has the error gets this time to report it.</summary>
     private static readonly TimeSpan LateErrorTime = TimeSpan.FromSeconds(1);
@@ -26,8 +26,6 @@ internal sealed class Durability(
     private IoRequest? waiting;
     private bool active;
     private int failure;
-
-    public DiskCache Cache { get; } = DiskCache.Of(descriptor);
 
     public BlockStatus Failure => (BlockStatus)Volatile.Read(ref failure);
 
@@ -73,10 +71,10 @@ internal sealed class Durability(
         bool hasChanges = Interlocked.Exchange(ref hasUnflushedChanges, false);
         BlockStatus status = syncData();
 
-        // A file that has failed already is only truncated, or has notified the others.
+        // If the failure is set by now, the file was truncated, or another call has reported the error.
         if (status == BlockStatus.IoError && Failure == BlockStatus.Ok)
         {
-            Cache.NoteError(concernsOneFile: HasFailedWriteback);
+            cache.NoteError(concernsOneFile: HasFailedWriteback);
         }
 
         noted?.End(hasLost: status != BlockStatus.Ok);
@@ -113,7 +111,7 @@ internal sealed class Durability(
         Interlocked.CompareExchange(ref failure, (int)BlockStatus.IoError, (int)BlockStatus.Ok);
     }
 
-    public BlockStatus WriteThrough(long offsetBytes, ReadOnlyMemory<byte> source)
+    public BlockStatus WriteThrough(long offsetBytes, ReadOnlySpan<byte> source)
     {
         if (Failure != BlockStatus.Ok)
         {
@@ -122,17 +120,17 @@ internal sealed class Durability(
 
         long call = Begin();
         FlushNote.Flush? noted = note?.Begin();
-        BlockStatus status = descriptor.WriteThrough(offsetBytes, source.Span);
+        BlockStatus status = descriptor.WriteThrough(offsetBytes, source);
         if (status == BlockStatus.Ok)
         {
             noted?.End(hasLost: false);
             return End(call, status, hasChanges: true);
         }
 
-        if (status == BlockStatus.IoError)
+        // A write to a part of an unreadable block also returns EIO. If the same write succeeds without a sync, the sync has failed.
+        if (status == BlockStatus.IoError && descriptor.Write(offsetBytes, source) == BlockStatus.Ok)
         {
-            // The write itself also fails with EIO, if it covers a part of an unreadable block. It then fails without the sync too.
-            Cache.NoteError(concernsOneFile: () => HasFailedWriteback() || descriptor.Write(offsetBytes, source.Span) != BlockStatus.Ok);
+            cache.NoteError(concernsOneFile: HasFailedWriteback);
         }
 
         // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Both can return ENOSPC.
@@ -158,7 +156,7 @@ internal sealed class Durability(
     private BlockStatus End(long call, BlockStatus status, bool hasChanges)
     {
         Interlocked.CompareExchange(ref failure, (int)status, (int)BlockStatus.Ok);
-        Cache.WaitForErrors();
+        cache.WaitForErrors();
         lock (running)
         {
             changesFlushedAt = hasChanges ? Stopwatch.GetTimestamp() : changesFlushedAt;

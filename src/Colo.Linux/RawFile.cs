@@ -16,6 +16,7 @@ public sealed class RawFile : ILocalDisk
     private readonly FileDescriptor descriptor;
     private readonly FileDescriptor witness;
     private readonly IoWorkers workers;
+    private readonly DiskCache cache;
     private readonly Durability durability;
     private readonly FileSpace space;
     private readonly DirectTransfer direct;
@@ -32,8 +33,9 @@ public sealed class RawFile : ILocalDisk
         this.facts = facts;
         lengthBytes = facts.LengthBytes;
         workers = new IoWorkers("disk " + System.IO.Path.GetFileName(facts.Path), maxWorkers);
-        durability = new Durability(descriptor, witness, SyncData, note);
-        durability.Cache.FlushFailed += durability.OnCacheFailed;
+        cache = DiskCache.Of(descriptor);
+        durability = new Durability(descriptor, witness, cache, SyncData, note);
+        cache.FlushFailed += durability.OnCacheFailed;
         space = new FileSpace(descriptor, facts);
         direct = new DirectTransfer(descriptor, facts.LogicalBlockBytes, facts.MemoryAlignmentBytes);
         Capabilities = new DeviceCapabilities(
@@ -53,6 +55,9 @@ public sealed class RawFile : ILocalDisk
     internal long SlowPathRequests => workers.Submitted;
 
     public BlockStatus FlushFailure => durability.Failure;
+
+    /// <summary>The file has not seen any later failure of its <see cref="DiskCache"/>.</summary>
+    public long FailedCacheFlushesAtClose { get; private set; }
 
     public static RawFile Open(string path, RawFileOptions? options = null) =>
         RawFileOpener.Open(path, options ?? RawFileOptions.Default);
@@ -210,7 +215,8 @@ public sealed class RawFile : ILocalDisk
     {
         closed = true;
         await workers.StopAsync();
-        durability.Cache.FlushFailed -= durability.OnCacheFailed;
+        FailedCacheFlushesAtClose = cache.FailedFlushes;
+        cache.FlushFailed -= durability.OnCacheFailed;
         if (FlushFailure != BlockStatus.Ok)
         {
             // These pages look clean and are not on the disk. If they stayed in the cache, ext4 would lose even what is written over them
@@ -341,7 +347,7 @@ public sealed class RawFile : ILocalDisk
         bool isDirect = facts.ReadPath == ReadPath.Direct;
         if (isDurable && (!isDirect || direct.IsAligned(request.Range.Offset, request.Memory.Span)))
         {
-            return durability.WriteThrough(request.Range.Offset, request.Memory);
+            return durability.WriteThrough(request.Range.Offset, request.Memory.Span);
         }
 
         return Synced(request, WriteBytes(request.Range.Offset, request.Memory.Span, bounce));

@@ -8,7 +8,14 @@ public sealed partial class Replica
     {
         replaced = null;
         await CreateDiskIfNewAsync();
+        bool hadFailedFlush = files.HasFailedFlush;
         await files.CheckBeforeOpenAsync(metadata, log);
+        if (files.HasFailedFlush && !hadFailedFlush)
+        {
+            // The check has received an error that no guest has seen.
+            hasUnreportedLoss = true;
+        }
+
         StoredReplica before = metadata.Current;
         bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);

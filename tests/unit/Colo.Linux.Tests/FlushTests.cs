@@ -13,7 +13,7 @@ public sealed class FlushTests
         using SemaphoreSlim begun = new(0);
         using SemaphoreSlim goOn = new(0);
         int syncs = 0;
-        Durability durability = new(file.Descriptor, file.Descriptor, () =>
+        Durability durability = new(file.Descriptor, file.Descriptor, new DiskCache(), () =>
         {
             Interlocked.Increment(ref syncs);
             begun.Release();
@@ -50,7 +50,7 @@ public sealed class FlushTests
         await using RawFile file = RawFile.Create(directory.File("disk"), 4096);
         BlockStatus written = BlockStatus.Ok;
         Thread? writer = null;
-        Durability durability = new(file.Descriptor, file.Descriptor, () =>
+        Durability durability = new(file.Descriptor, file.Descriptor, new DiskCache(), () =>
         {
             writer!.Start();
             SpinWait.SpinUntil(() => (writer.ThreadState & (ThreadState.WaitSleepJoin | ThreadState.Stopped)) != 0);

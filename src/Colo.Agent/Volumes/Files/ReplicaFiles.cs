@@ -22,7 +22,7 @@ public sealed class ReplicaFiles : IReplicaFiles
     private readonly BufferMemory memory;
     private readonly string uid;
     private string cacheLife = BootId.Current;
-    private long failedCacheFlushesAtOpen;
+    private RawFile? lastDisk;
 
     public ReplicaFiles(AgentOptions options, BufferMemory memory, string pool, string uid)
     {
@@ -150,9 +150,9 @@ public sealed class ReplicaFiles : IReplicaFiles
                 // The disk may have discarded its cache unnoticed. A primary's recopy finds that if it reads from the disk.
                 disk.FlushFormerWrites(Disk, evicts: last.Spec.Role == Role.Primary);
                 map.FlushFormerWrites(Path.Combine(Directory, LineageStore.MapName), evicts: true);
-                if (DiskCache.Of(Disk).FailedFlushes != failedCacheFlushesAtOpen)
+                if (DiskCache.Of(Disk).FailedFlushes != (lastDisk?.FailedCacheFlushesAtClose ?? 0))
                 {
-                    // This starts a new life. The disk's own note would also fail a flush of the guest.
+                    // The cache failed while the replica was closed. The map's note starts a new life, as after a power loss.
                     map.SetFailed();
                 }
             }
@@ -269,8 +269,7 @@ public sealed class ReplicaFiles : IReplicaFiles
         CacheMark.Set(Disk);
         new FlushNote(DiskNotePath).ForgetInterruptedFlush();
         new FlushNote(MapNotePath).ForgetInterruptedFlush();
-        failedCacheFlushesAtOpen = DiskCache.Of(Disk).FailedFlushes;
-        RawFile disk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath) });
+        RawFile disk = lastDisk = RawFile.Open(Disk, new() { FlushNote = new(DiskNotePath) });
         if (disk.LengthBytes == spec.SizeBytes)
         {
             return disk;
