@@ -9,7 +9,7 @@ namespace Colo.Linux;
 /// The write cache of a disk, which all files of its file system share. A disk that fails to flush it may have discarded writes of any
 /// file. Linux reports that only to the call that sent the flush, so this class notifies the other files of the process.
 /// </summary>
-/// <remarks>A failed writeback does not count. It concerns one file, and Linux reports it to that file.</remarks>
+/// <remarks>Every I/O error of a sync counts, also a failed writeback. A disk that resets fails writes and flushes alike.</remarks>
 public sealed class DiskCache
 {
     private static readonly ConcurrentDictionary<(uint Major, uint Minor), DiskCache> ByDevice = new();
@@ -44,14 +44,10 @@ public sealed class DiskCache
 
     internal static DiskCache Of(SafeHandle file) => Of((int)file.DangerousGetHandle(), "");
 
-    /// <summary>An fsync that also notifies the other files if the disk's flush has failed.</summary>
+    /// <summary>An fsync that passes an I/O error on to the other files.</summary>
     /// <returns>0 or an errno.</returns>
     internal static int Sync(SafeHandle file)
     {
-        // The writeback has its own call, so that its errors can be recognized.
-        const uint WriteAndWait =
-            Constants.SYNC_FILE_RANGE_WAIT_BEFORE | Constants.SYNC_FILE_RANGE_WRITE | Constants.SYNC_FILE_RANGE_WAIT_AFTER;
-        int writeback = WritebackError(file, 0, WriteAndWait);
         int errno;
         do
         {
@@ -61,27 +57,19 @@ public sealed class DiskCache
 
         if (errno != 0 && Errno.ToStatus(errno) == BlockStatus.IoError)
         {
-            Of(file).NoteError(concernsOneFile: () => writeback != 0);
+            Of(file).NoteFailedFlush();
         }
 
-        return writeback != 0 ? writeback : errno;
+        return errno;
     }
 
-    /// <summary>Linux reports each error once to each descriptor, for any range. This one has no pages, so nothing is awaited.</summary>
-    internal static bool HasFailedWriteback(SafeHandle file) =>
-        WritebackError(file, fromBytes: 1L << 62, Constants.SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
-
     /// <summary>Call this at once after a sync has returned an I/O error.</summary>
-    /// <param name="concernsOneFile">Must not wait for the disk, because the flushes of all its files wait for the answer.</param>
-    internal void NoteError(Func<bool> concernsOneFile)
+    internal void NoteFailedFlush()
     {
         lock (gate)
         {
-            if (!concernsOneFile())
-            {
-                Interlocked.Increment(ref failedFlushes);
-                FlushFailed?.Invoke();
-            }
+            Interlocked.Increment(ref failedFlushes);
+            FlushFailed?.Invoke();
         }
     }
 
@@ -91,13 +79,6 @@ public sealed class DiskCache
         gate.Enter();
         gate.Exit();
     }
-
-    /// <summary>Returns 0 also if the call is forbidden or unsupported. A failed writeback then counts as a failed flush.</summary>
-    private static int WritebackError(SafeHandle file, long fromBytes, uint flags) =>
-        Libc.SyncFileRange(file, fromBytes, 0, flags) < 0 && Marshal.GetLastPInvokeError() is var errno
-            and not (Errno.EPERM or Errno.EINVAL or Errno.ENOSYS or Errno.EOPNOTSUPP or Errno.ESPIPE)
-            ? errno
-            : 0;
 
     private static unsafe DiskCache Of(int descriptor, string path)
     {

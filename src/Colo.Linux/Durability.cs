@@ -19,7 +19,6 @@ internal sealed class Durability(
 
     /// <summary>The numbers of the running syncs and FUA writes, in order. Guarded by its own monitor.</summary>
     private readonly List<long> running = [];
-    private bool hasFailedWriteback;
     private volatile bool hasUnflushedChanges;
     private long changesFlushedAt;
     private long begun;
@@ -74,7 +73,7 @@ internal sealed class Durability(
         // If the failure is set by now, the file was truncated, or another call has reported the error.
         if (status == BlockStatus.IoError && Failure == BlockStatus.Ok)
         {
-            cache.NoteError(concernsOneFile: HasFailedWriteback);
+            cache.NoteFailedFlush();
         }
 
         noted?.End(hasLost: status != BlockStatus.Ok);
@@ -130,7 +129,7 @@ internal sealed class Durability(
         // A write to a part of an unreadable block also returns EIO. If the same write succeeds without a sync, the sync has failed.
         if (status == BlockStatus.IoError && descriptor.Write(offsetBytes, source) == BlockStatus.Ok)
         {
-            cache.NoteError(concernsOneFile: HasFailedWriteback);
+            cache.NoteFailedFlush();
         }
 
         // Either the write was rejected (nothing is lost), or its sync failed (earlier pages may be lost). Both can return ENOSPC.
@@ -139,9 +138,6 @@ internal sealed class Durability(
         End(call, hasLost ? status : BlockStatus.Ok, hasChanges: false);
         return status;
     }
-
-    /// <summary>The witness reports an error once, but several concurrent calls may have failed.</summary>
-    private bool HasFailedWriteback() => hasFailedWriteback = hasFailedWriteback || DiskCache.HasFailedWriteback(witness);
 
     private long Begin()
     {

@@ -11,9 +11,6 @@ internal static class Constants
     public const int O_NONBLOCK = 0x800;
     public const int POSIX_FADV_RANDOM = 1;
     public const int POSIX_FADV_DONTNEED = 4;
-    public const uint SYNC_FILE_RANGE_WAIT_BEFORE = 1;
-    public const uint SYNC_FILE_RANGE_WRITE = 2;
-    public const uint SYNC_FILE_RANGE_WAIT_AFTER = 4;
     public const int O_CLOEXEC = 0x80000;
     public const int O_PATH = 0x200000;
 

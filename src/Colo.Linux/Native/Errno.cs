@@ -22,7 +22,6 @@ internal static class Errno
     public const int ENOTTY = 25;
     public const int EFBIG = 27;
     public const int ENOSPC = 28;
-    public const int ESPIPE = 29;
     public const int EROFS = 30;
     public const int ENOSYS = 38;
     public const int EOPNOTSUPP = 95;

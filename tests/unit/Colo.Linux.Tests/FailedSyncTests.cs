@@ -136,34 +136,31 @@ public sealed class FailedSyncTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_failed_writeback_or_a_truncated_file_does_not_fail_the_other_files_of_that_disk()
+    public async Task A_failed_writeback_fails_the_other_files_too_because_the_disk_may_have_reset()
     {
         await using FaultyDisk cached = await FaultyDisk.CreateAsync(directory.File("cached"), "colo-test", true, cachesWrites: true);
         await using RawFile other = RawFile.Create(Path.Combine(cached.Directory, "other"), 4096);
         await using RawFile bad = RawFile.Create(Path.Combine(cached.Directory, "bad"), 4096);
-        await using RawFile cut = RawFile.Create(Path.Combine(cached.Directory, "cut"), 4096);
-        using FileStream state = new(Path.Combine(cached.Directory, "bad state"), FileMode.Create, FileAccess.Write, FileShare.None, 0);
-        cached.BreakFilesNamed("bad");
-        (await Tool.RunAsync("truncate", "--size=0", cut.Path)).EnsureSuccess();
+        cached.BreakFile(bad.Path);
         (await bad.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
         (await other.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
-        state.Write(new byte[4096]);
 
         (await bad.FlushAsync()).ShouldBe(BlockStatus.IoError);
-        (await cut.FlushAsync()).ShouldBe(BlockStatus.IoError);
-        Should.Throw<IOException>(() => FileSync.Flush(state.SafeFileHandle, state.Name));
 
-        (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);
+        (await other.FlushAsync()).ShouldBe(BlockStatus.IoError);
     }
 
     [Fact]
-    public async Task A_fua_write_to_a_bad_block_does_not_fail_the_other_files_of_that_disk()
+    public async Task A_fua_write_to_an_unreadable_block_or_a_truncated_file_does_not_fail_the_other_files_of_that_disk()
     {
         await using RawFile other = RawFile.Create(Path.Combine(disk.Directory, "other"), 4096);
         await using RawFile bad = RawFile.Create(Path.Combine(disk.Directory, "bad"), 4096);
         (await other.WriteAsync(0, new byte[4096])).ShouldBe(BlockStatus.Ok);
+        await using RawFile cut = RawFile.Create(Path.Combine(disk.Directory, "cut"), 4096);
+        (await Tool.RunAsync("truncate", "--size=0", cut.Path)).EnsureSuccess();
         disk.BreakFile(bad.Path);
 
+        (await cut.FlushAsync()).ShouldBe(BlockStatus.IoError);
         (await bad.WriteAsync(0, new byte[512], RequestFlags.ForceUnitAccess)).ShouldBe(BlockStatus.IoError);
 
         (await other.FlushAsync()).ShouldBe(BlockStatus.Ok);

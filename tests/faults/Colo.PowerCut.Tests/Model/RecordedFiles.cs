@@ -176,8 +176,7 @@ public sealed partial class RecordedFiles
     /// <summary>An unknown call that changes a file would invalidate every result.</summary>
     private void RefuseWhatIsNotModelled(SystemCall call)
     {
-        // sync_file_range makes nothing durable, because it does not flush the disk's cache.
-        if (call.Name is "openat" or "statx" or "pwrite64" or "pwritev" or "pwritev2" or "fsync" or "fdatasync" or "sync_file_range"
+        if (call.Name is "openat" or "statx" or "pwrite64" or "pwritev" or "pwritev2" or "fsync" or "fdatasync"
             or "rename" or "unlink" or "rmdir"
             or "mkdir" or "ftruncate" or "fallocate")
         {
