@@ -50,8 +50,8 @@ public sealed record LineageRecord
     public bool ServedAlone { get; init; }
 
     /// <summary>
-    /// The node lost power, or a flush of the disk failed, while the other copy was in sync. So this copy may lack acknowledged writes that
-    /// the other one has.
+    /// The node lost power, or a flush of the disk failed or was interrupted, while the other copy was in sync. So this copy may lack
+    /// acknowledged writes that the other one has.
     /// </summary>
     public bool MayMissWrites { get; init; }
 
@@ -74,7 +74,7 @@ public sealed record LineageRecord
     /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
     public bool HasRebooted { get; init; }
 
-    /// <summary>This secondary's agent has died in a flush since the last attach. The disk may have failed that flush unnoticed.</summary>
+    /// <summary>The agent died in a flush, which the disk may have failed unnoticed. Reset by an announcement or a start as primary.</summary>
     public bool HasInterruptedFlush { get; init; }
 
     /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>

@@ -98,7 +98,7 @@ public sealed class ReplicaLineage
         record.MayMissWrites || record.Life.Length == 0 || record.Life == life ? ValueTask.CompletedTask
         : WriteAsync(record with { MayMissWrites = true }));
 
-    /// <summary>The next resync of this secondary includes the extents that it had not flushed.</summary>
+    /// <summary>The extents that this copy had not flushed are copied from the other one.</summary>
     internal ValueTask NoteInterruptedFlushAsync() => ChangeAsync(() => WriteAsync(record with { HasInterruptedFlush = true }));
 
     /// <summary>Shows that the files can be written, and replaces a damaged record. Changes nothing.</summary>
@@ -184,7 +184,7 @@ public sealed class ReplicaLineage
 
         IReadOnlyList<int> leftover = Activity.Hot();
         bool lostCache = record.Life.Length > 0 && record.Life != life;
-        LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache };
+        LineageRecord next = record with { Life = life, HasNewLife = record.HasNewLife || lostCache, HasInterruptedFlush = false };
         if (lostCache)
         {
             // Only with a secondary in sync does the activity log name all unflushed writes, so that they can be copied back.
@@ -197,7 +197,7 @@ public sealed class ReplicaLineage
             next = next with
             {
                 Suspects = [.. next.Suspects.Union(leftover).Order()],
-                MayMissWrites = next.MayMissWrites || record.Life != life,
+                MayMissWrites = next.MayMissWrites || record.Life != life || record.HasInterruptedFlush,
             };
         }
         else if (IsTracking)

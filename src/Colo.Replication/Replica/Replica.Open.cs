@@ -49,10 +49,10 @@ public sealed partial class Replica
             await metadata.UpdateAsync(s => s with { IsMixture = false, LineageWrites = opened.Record.Writes });
         }
 
+        await (files.HasInterruptedFlush ? opened.NoteInterruptedFlushAsync() : ValueTask.CompletedTask);
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();
-            await (files.HasInterruptedFlush ? opened.NoteInterruptedFlushAsync() : ValueTask.CompletedTask);
             secondary = await SecondaryRole.OpenAsync(environment, metadata, files, opened, OnStale, () => LostFlush is not null);
         }
         else

@@ -387,6 +387,13 @@ internal sealed class Revert(SimWorld world, Fault fault)
             power.Kill(machine);
             machine.Medium!.InterruptFailingFlush();
             await process.Time.DelayAsync(fault.Lasts);
+
+            // A primary flushes its secondary before it copies a block back.
+            machine.BeforeRemoteFlush = !dice.Chance(0.5) ? null : () =>
+            {
+                machine.BeforeRemoteFlush = null;
+                world.Network.Break(Record.Primary, Record.Secondary);
+            };
             power.StartAgent(machine);
         }
         else
@@ -396,6 +403,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
 
         bool hasRecovered = await UntilAsync(() => machine.Attaches > attaches && IsInSync
             && Primary.Agent!.Volume.Primary!.Replica.ResyncProgress is not { State: ResyncState.Copying });
+        machine.BeforeRemoteFlush = null;
         PauseGuests(false);
         if (hasRecovered && machine.Medium!.DropCache())
         {
