@@ -101,7 +101,7 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         }
 
         // The agent evicts the pages after every crash. That changes the content only in this case.
-        if (HasInterruptedFlush && metadata.Current.Spec.Role == Role.Primary)
+        if (HasInterruptedFlush && !HasFailedFlush && metadata.Current.Spec.Role == Role.Primary)
         {
             Machine.Medium!.DropCache();
         }

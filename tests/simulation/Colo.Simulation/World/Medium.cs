@@ -218,7 +218,7 @@ internal sealed class Medium
         }
 
         Array.Clear(dirty);
-        HasFailedFlush = false;
+        (HasFailedFlush, HasInterruptedFlush) = (false, false);
         return lost;
     }
 

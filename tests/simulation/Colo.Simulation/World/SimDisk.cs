@@ -60,11 +60,13 @@ internal sealed class SimDisk : IBlockDevice
     private readonly Dice dice;
     private readonly List<(long Offset, byte[] Content)> inFlight = [];
     private FailedWriteback? failedWriteback;
+    private int flushesInFlight;
 
     public SimDisk(SimProcess process, Medium medium, DiskFaults faults, Dice dice)
     {
         (this.process, this.medium, this.faults, this.dice) = (process, medium, faults, dice);
         process.WhenKilled(TearWritesInFlight);
+        process.WhenKilled(() => medium.HasInterruptedFlush |= flushesInFlight > 0);
     }
 
     public long LengthBytes => medium.LengthBytes;
@@ -121,7 +123,14 @@ internal sealed class SimDisk : IBlockDevice
     public ValueTask<BlockStatus> FlushAsync()
     {
         int[] sectors = medium.DirtySectors();
-        return DoAsync(() => Flush(sectors), least: TimeSpan.FromMicroseconds(100));
+        flushesInFlight++;
+        return DoAsync(
+            () =>
+            {
+                flushesInFlight--;
+                return Flush(sectors);
+            },
+            least: TimeSpan.FromMicroseconds(100));
     }
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
