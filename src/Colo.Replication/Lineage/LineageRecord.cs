@@ -74,7 +74,7 @@ public sealed record LineageRecord
     /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
     public bool HasRebooted { get; init; }
 
-    /// <summary>The agent died in a flush, which the disk may have failed unnoticed. Reset by an announcement or a start as primary.</summary>
+    /// <summary>The agent died in a flush, which may have failed. An announcement or a start as primary resets this.</summary>
     public bool HasInterruptedFlush { get; init; }
 
     /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>

@@ -51,7 +51,7 @@ public interface IReplicaFiles
     /// </summary>
     string CacheLife(StoredReplica last);
 
-    /// <summary>Checks the disk's identity. After an unclean close, flushes the files, notes lost writes and evicts a primary's pages.</summary>
+    /// <summary>Checks the disk's identity. After an unclean close, flushes the files and evicts a primary's pages.</summary>
     /// <exception cref="VolumeFaultException">The disk was replaced or modified, and no user has accepted it.</exception>
     Task CheckBeforeOpenAsync(ReplicaMetadata metadata, ILogger log);
 
