@@ -38,8 +38,8 @@ internal sealed class VolumeSession(string uid, VolumeReconciler reconciler, Rec
     public bool IsSwitchingOver { get; set; }
 
     /// <summary>
-    /// True from the first action of a change of primary until a plan has nothing more to do. The guest may be waiting meanwhile,
-    /// also for the new primary to attach its secondary.
+    /// True from the first action of a change of primary until a plan has nothing more to do and the stored status says Ready. The
+    /// guest may be waiting meanwhile, also for the new primary to attach its secondary.
     /// </summary>
     public bool IsChangingPrimary { get; set; }
 

@@ -3,6 +3,7 @@ using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.Consumers;
+using Colo.Operator.Events;
 using Colo.Operator.Provisioning;
 using Colo.Operator.Quiesce;
 using Colo.Operator.Requests;
@@ -105,7 +106,8 @@ internal sealed class VolumeWorker(
         await using IAsyncDisposable? frozenGuest = await quiesce.FreezeIfNeededAsync(session.Volume, plan, token);
         session.IsChangingPrimary = plan.State is VolumeState.SwitchingOver or VolumeState.TakingOver or VolumeState.Promoting
             || (session.IsChangingPrimary
-                && (plan.Actions.Count > 0 || plan.State is VolumeState.PrimaryWaiting or VolumeState.LinkBroken));
+                && (plan.Actions.Count > 0 || plan.State == VolumeState.LinkBroken
+                    || !StatusEvents.IsServed(decision.Status) || !StatusEvents.IsServed(session.Before)));
         VolumeOutcome outcome = await session.Reconciler.ExecuteAsync(request, decision, token);
         if (plan.GrowsToBytes is not null && !outcome.Worked)
         {

@@ -142,24 +142,32 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster.Admin.OutputAsync("delete", "replicatedvolume", "-n", Cluster.Namespace, "v", "--timeout=60s");
     }
 
-    [Fact]
-    public async Task An_operator_that_is_stopped_in_a_switchover_leaves_no_guest_waiting()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task An_operator_that_is_stopped_in_a_switchover_leaves_no_guest_waiting(int lostStatusWrites)
     {
         await HostNodesAsync("a", "b");
-        await using MortalOperator op = await MortalOperator.StartAsync(Cluster, steps: int.MaxValue, finishTimeout: "5m");
+        TaskCompletionSource<Task> stopping = new();
+        await using MortalOperator op = await MortalOperator.StartAsync(
+            Cluster, steps: int.MaxValue, finishTimeout: "5m",
+            hangs: request => stopping.Task.IsCompleted && SaysReady(request) && lostStatusWrites-- > 0);
         (string primary, string secondary) = await ProtectedVolumeAsync();
         await using GuestWriter guest = StartGuest();
         await guest.WaitForWritesAsync(20, "a guest writes");
-        TaskCompletionSource<Task> stopping = new();
         op.Mortality.AfterStep = step => _ = step == "Release" && stopping.TrySetResult(op.StopAsync());
 
         await Cluster.Admin.OutputAsync("cordon", primary);
         await stopping.Task.Unwrap().WaitAsync(Tool.DefaultTimeout);
 
         (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBe(secondary);
-        (await Cluster.ConditionAsync("v", "Ready")).ShouldBe("True");
+        (await Cluster.ConditionAsync("v", "Ready")).ShouldBe("True", await Cluster.StatusAsync("v", "message"));
         await guest.WaitForWritesAsync(20, "the guest continues without an operator");
         await guest.VerifyAsync();
+
+        static bool SaysReady(HttpRequestMessage request) =>
+            request.RequestUri!.AbsolutePath.EndsWith("/status", StringComparison.Ordinal) && request.Content is { } body
+            && new StreamReader(body.ReadAsStream()).ReadToEnd().Contains("PrimaryServes", StringComparison.Ordinal);
     }
 
     [Fact]
