@@ -8,7 +8,8 @@ namespace Colo.Agent.Devices;
 internal sealed partial class StagedVolumes
 {
     /// <summary>
-    /// Stages the volume again if its device is broken. The kubelet does not, if a new pod follows the former one on the same node.
+    /// Stages the volume again if its device or filesystem is broken. The kubelet does not, if a new pod follows the former one on the same
+    /// node.
     /// </summary>
     public Task PublishAsync(StageRequest request, string target, bool isReadOnly, CancellationToken token) => RunAsync(
         request.Name,

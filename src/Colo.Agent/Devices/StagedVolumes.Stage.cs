@@ -88,7 +88,10 @@ internal sealed partial class StagedVolumes
             throw Error(StatusCode.AlreadyExists, $"Volume {request.Name} is already staged as {kind} at {state.StagingPath}.");
         }
 
-        if (isSame && !volume.IsBroken && !state.IsDetaching)
+        bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching;
+        bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
+            && await ToolsOf(request.Name).HasStoppedAsync(state.StagingPath);
+        if (isUsable && !hasStopped)
         {
             return volume;
         }
@@ -96,9 +99,10 @@ internal sealed partial class StagedVolumes
         // A pod can open its device by number for as long as it runs. After a release, that number could belong to another volume.
         if (await FindPublishedAsync(volume, except: null) is { } target)
         {
+            string? reason = hasStopped ? "Its filesystem has stopped after an error." : volume.Obstacle;
             throw Error(
                 StatusCode.FailedPrecondition,
-                $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {target}. {volume.Obstacle}");
+                $"Volume {request.Name} needs a new device. First delete the pod that uses the former one at {target}. {reason}");
         }
 
         await ReleaseAsync(volume);

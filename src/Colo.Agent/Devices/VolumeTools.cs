@@ -73,6 +73,15 @@ internal sealed class VolumeTools(string socketPath, string key)
         await RunAsync("mount", "-t", filesystem, "-o", string.Join(',', options.Prepend(defaults)), device.Path, path);
     }
 
+    /// <summary>After some errors, ext4 becomes read-only and XFS shuts down. Both stay so until they are mounted again.</summary>
+    /// <remarks>Sets the root's access time twice, because ext4 notices an aborted journal only during the next change.</remarks>
+    public async Task<bool> HasStoppedAsync(string path)
+    {
+        string error = (await TryRunAsync("touch", "-a", "--no-create", path, path)).Error;
+        return error.Contains("Read-only file system", StringComparison.Ordinal)
+            || error.Contains("Input/output error", StringComparison.Ordinal);
+    }
+
     /// <summary>Makes a loop device as large as its file.</summary>
     public async Task GrowDeviceAsync(LoopDevice device, long lengthBytes)
     {

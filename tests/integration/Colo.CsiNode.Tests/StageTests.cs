@@ -256,6 +256,26 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
         await claim.ShouldBeGoneAsync();
     }
 
+    [Theory]
+    [InlineData("ext4")]
+    [InlineData("xfs")]
+    public async Task A_new_pod_does_not_inherit_a_filesystem_that_has_stopped_after_an_error(string kind)
+    {
+        (Claim claim, MemoryVolume volume) = host.Create(kind);
+        await claim.StartPodAsync();
+        await claim.WriteAsync("kept");
+        volume.Disk.Fault = (request, _) => request == "read" ? BlockStatus.Ok : BlockStatus.IoError;
+        (await Node.TryRunAsync($"mkdir {claim.Target()}/lost && sync {claim.Target()}/lost")).ExitCode.ShouldNotBe(0);
+        volume.Disk.Fault = null;
+
+        (await claim.PublishAsync("next").ShouldFailAsync(StatusCode.FailedPrecondition)).ShouldContain("stopped after an error");
+        await claim.UnpublishAsync();
+        await claim.PublishAsync("next");
+        (await claim.ReadAsync("next")).ShouldBe("kept");
+        await claim.WriteAsync("works", "next");
+        await claim.UnstageAsync();
+    }
+
     [Fact]
     public async Task A_leaked_mount_neither_blocks_the_unstage_nor_keeps_unwritten_data()
     {
