@@ -28,16 +28,13 @@ public sealed partial class PrimaryReplica
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false)
     {
         Attachment? secondary = Attached;
-        if (status == BlockStatus.NoSpace && secondary is { IsReadable: false })
+        bool hasFailedFlush = isFlush && status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
+        if ((status == BlockStatus.NoSpace || hasFailedFlush) && secondary is { IsReadable: false })
         {
-            fullSecondary.Note(secondary);
+            failedResync.Note(secondary, status);
         }
 
-        Degrade(
-            reason,
-            status,
-            ServeState.Replicating,
-            mayHaveLostWrites: isFlush && status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false });
+        Degrade(reason, status, ServeState.Replicating, mayHaveLostWrites: hasFailedFlush);
     }
 
     /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>

@@ -233,7 +233,7 @@ public sealed partial class PrimaryReplica
 
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.IsReadable = true;
-            fullSecondary.Forget();
+            failedResync.Forget();
             return serve.State == ServeState.Replicating;
         }
         catch (ReplicationException e) when (e.Fault == ReplicationFault.CheckpointFailed)

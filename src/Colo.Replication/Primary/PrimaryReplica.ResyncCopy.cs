@@ -28,7 +28,7 @@ public sealed partial class PrimaryReplica
         private readonly DirtyBitmap toCopy;
         private readonly IBlockDevice local;
         private readonly ReplicaLineage? lineage;
-        private readonly bool mayMissWrites;
+        private readonly bool hasLostWrites;
         private readonly ResyncThrottle throttle;
         private readonly long totalBytes;
         private readonly PrimaryReplicaOptions options;
@@ -52,7 +52,7 @@ public sealed partial class PrimaryReplica
             (this.primary, this.attachment) = (primary, attachment);
             (local, options, time) = (primary.local, primary.options, primary.time);
             lineage = attachment.Mode == AttachMode.Recopy ? null : primary.lineage;
-            mayMissWrites = primary.lineage is { Record.MayMissWrites: true };
+            hasLostWrites = primary.lineage is { Record.IsRecoveringLostCache: true };
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
@@ -80,7 +80,7 @@ public sealed partial class PrimaryReplica
         public async Task<bool> CopyAllAsync()
         {
             Publish(ResyncState.Copying);
-            if (attachment.Mode != AttachMode.Recopy && primary.fullSecondary.Is(attachment.Link.PeerNode))
+            if (attachment.Mode != AttachMode.Recopy && primary.failedResync.WasFull(attachment.Link.PeerNode))
             {
                 await PunchHolesAsync();
             }
@@ -299,7 +299,7 @@ public sealed partial class PrimaryReplica
                 return Fail(read, $"reading {piece} of the secondary disk: {read}");
             }
 
-            if (mayMissWrites && length <= GrainBytes)
+            if (hasLostWrites && length <= GrainBytes)
             {
                 // This disk may lack the content. The copy fails at its end, so that everything else is recovered.
                 primary.outOfSync.MarkLocalFailed(piece);
@@ -307,7 +307,7 @@ public sealed partial class PrimaryReplica
                 return true;
             }
 
-            // The secondary has an unreadable sector. This disk has every acknowledged write too, and writing the sector again repairs it.
+            // The secondary has an unreadable sector. Nothing shows that this disk has lost a write, and writing the sector repairs it.
             return length > GrainBytes ? await FetchGrainsAsync(piece) : await CopyPieceAsync(new(piece, ExtentKind.Data));
         }
 

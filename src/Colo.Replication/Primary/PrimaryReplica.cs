@@ -40,7 +40,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly PrimaryState serve;
     private readonly Quorum quorum;
     private readonly ResyncLimit resyncLimit;
-    private readonly FullSecondary fullSecondary;
+    private readonly FailedResync failedResync;
     private readonly GuestConnection defaultConnection;
     private volatile ResyncSpec resyncSettings;
 
@@ -63,7 +63,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
         resyncSettings = options.ResyncSettings;
         resyncLimit = new ResyncLimit(resyncSettings.MaxBytesPerSecond);
-        fullSecondary = new FullSecondary(time);
+        failedResync = new FailedResync(time);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(
@@ -190,8 +190,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// </summary>
     internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, token);
 
-    /// <summary>True for a while after a resync of that node has failed with ENOSPC. The owner should not attach it meanwhile.</summary>
-    public bool WaitsForSpaceOn(string node) => fullSecondary.IsPaused(node);
+    /// <summary>Set for a while after that node's disk has failed a resync. The owner should not attach it meanwhile.</summary>
+    public string? ReasonToDelayResyncOf(string node) => failedResync.ReasonToWait(node);
 
     public LatchedError? FirstError => errors.First;
 

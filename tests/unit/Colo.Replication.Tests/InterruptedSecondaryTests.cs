@@ -56,24 +56,32 @@ public sealed class InterruptedSecondaryTests
         pair.ShouldBeEqual();
     }
 
-    [Fact]
-    public async Task The_pause_after_a_resync_into_a_full_pool_doubles_up_to_30_seconds()
+    [Theory]
+    [InlineData("write", BlockStatus.NoSpace, "is full", new[] { 1, 2, 4, 8, 16, 30, 30 })]
+    [InlineData("flush", BlockStatus.IoError, "fails to flush", new[] { 0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 300 })]
+    public async Task The_pause_after_a_resync_that_the_secondarys_disk_fails_doubles_up_to_a_limit(
+        string failing, BlockStatus status, string reason, int[] pauses)
     {
         FakeTimeProvider time = new();
         await using LineagePair pair = await LineagePair.RunningAsync(p => p.Time = time);
         await pair.A.Primary.DetachSecondaryAsync(new(1));
         await pair.A.Primary.WriteAsync(0, 4096, 0x41);
-        pair.B.Disk.Fault = (op, _) => op == "write" ? BlockStatus.NoSpace : BlockStatus.Ok;
+        pair.B.Disk.Fault = (op, _) => op == failing ? status : BlockStatus.Ok;
 
-        foreach (int seconds in new[] { 1, 2, 4, 8, 16, 30, 30 })
+        foreach (int seconds in pauses)
         {
             await pair.AttachAsync(pair.A, pair.B, AttachMode.Auto);
             (await pair.A.Primary.ResyncCompletion).ShouldBeFalse();
             await pair.DegradedAsync(pair.A);
-            time.Advance(TimeSpan.FromSeconds(seconds) - TimeSpan.FromMilliseconds(1));
-            (pair.A.Primary.WaitsForSpaceOn("b"), pair.A.Primary.WaitsForSpaceOn("c")).ShouldBe((true, false));
-            time.Advance(TimeSpan.FromMilliseconds(1));
-            pair.A.Primary.WaitsForSpaceOn("b").ShouldBeFalse();
+            if (seconds > 0)
+            {
+                time.Advance(TimeSpan.FromSeconds(seconds) - TimeSpan.FromMilliseconds(1));
+                pair.A.Primary.ReasonToDelayResyncOf("b").ShouldNotBeNull().ShouldContain(reason);
+                pair.A.Primary.ReasonToDelayResyncOf("c").ShouldBeNull();
+                time.Advance(TimeSpan.FromMilliseconds(1));
+            }
+
+            pair.A.Primary.ReasonToDelayResyncOf("b").ShouldBeNull();
         }
     }
 }

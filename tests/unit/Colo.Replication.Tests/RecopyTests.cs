@@ -59,6 +59,28 @@ public sealed class RecopyTests
         pair.A.Lineage.Record.MayMissWrites.ShouldBeTrue();
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task After_a_crash_in_a_flush_a_bad_sector_of_the_secondary_is_repaired_unless_the_primary_lost_power(bool losesPower)
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        await pair.A.Lineage.NoteInterruptedFlushAsync();
+        await pair.KillAsync(pair.A, withMachine: losesPower);
+        await pair.OpenPrimaryAsync(pair.A);
+        bool isRewritten = false;
+        pair.B.Disk.Fault = (op, offset) =>
+        {
+            isRewritten |= op == "write" && offset == 0;
+            return op == "read" && offset == 0 && !isRewritten ? BlockStatus.IoError : BlockStatus.Ok;
+        };
+
+        await pair.AttachAsync(pair.A, pair.B, AttachMode.Rejoin);
+
+        (await pair.A.Primary.ResyncCompletion, isRewritten).ShouldBe((!losesPower, !losesPower));
+    }
+
     [Fact]
     public async Task A_flush_succeeds_only_when_the_lost_writes_are_on_both_disks_again()
     {

@@ -318,10 +318,9 @@ public sealed class PrimaryRole
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, "a secondary is attached already. Detach it first");
             }
 
-            if (requested != ResyncMode.Full && replica.WaitsForSpaceOn(peer.Node))
+            if (requested != ResyncMode.Full && replica.ReasonToDelayResyncOf(peer.Node) is { } reason)
             {
-                throw new VolumeFaultException(
-                    VolumeFaultKind.Precondition, $"the pool of {peer.Node} is full. Free some space there. The resync is retried");
+                throw new VolumeFaultException(VolumeFaultKind.Precondition, reason);
             }
 
             await AttachAsync(await environment.ConnectAsync(peer, uid, term.Value, token), requested, isRejoin, token);

@@ -1,0 +1,47 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+/// <summary>Remembers the secondary whose resync met a full pool or a failing flush, until a resync completes. Thread-safe.</summary>
+internal sealed class FailedResync(TimeProvider time)
+{
+    /// <summary>Doubles with each failure, because each attempt changes the record twice and meets the same fault again.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromSeconds(1);
+
+    /// <summary>The longest time from freeing space to the next attempt.</summary>
+    private static readonly TimeSpan LongestPauseIfFull = TimeSpan.FromSeconds(30);
+
+    /// <summary>Longer, because each failed flush also fails the other busy replicas in that pool.</summary>
+    private static readonly TimeSpan LongestPauseIfFailing = TimeSpan.FromMinutes(5);
+
+    private volatile Failure? last;
+
+    private sealed record Failure(Attachment Attachment, bool IsFull, long At, TimeSpan Pause);
+
+    public bool WasFull(string node) => Of(node) is { IsFull: true };
+
+    /// <summary>Returns why the next resync of that node should wait, or null.</summary>
+    public string? ReasonToWait(string node) =>
+        Of(node) is not { } failure || time.GetElapsedTime(failure.At) >= failure.Pause ? null
+        : failure.IsFull ? $"the pool of {node} is full. Free some space there. The resync is retried"
+        : $"the disk of {node} fails to flush. Repair it, or exclude that node from placement. The resync is retried";
+
+    /// <summary>All failed requests of one attachment count once. A single failed flush causes no pause, because it may pass.</summary>
+    public void Note(Attachment secondary, BlockStatus status)
+    {
+        Failure? former = Of(secondary.Link.PeerNode);
+        if (former?.Attachment != secondary)
+        {
+            bool isFull = status == BlockStatus.NoSpace;
+            TimeSpan longest = isFull ? LongestPauseIfFull : LongestPauseIfFailing;
+            TimeSpan pause = former is null && !isFull ? TimeSpan.Zero
+                : former?.Pause >= FirstPause ? former.Pause + former.Pause
+                : FirstPause;
+            last = new(secondary, isFull, time.GetTimestamp(), pause < longest ? pause : longest);
+        }
+    }
+
+    public void Forget() => last = null;
+
+    private Failure? Of(string node) => last is { } failure && failure.Attachment.Link.PeerNode == node ? failure : null;
+}
