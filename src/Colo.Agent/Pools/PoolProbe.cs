@@ -82,7 +82,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
     /// <summary>
     /// Writes a few bytes durably. Blocks while the disk hangs. It overwrites in place, so a full pool counts as healthy: allocated blocks
-    /// can still be written.
+    /// can still be written. If that fails, it tries a new file, so that one bad block does not fail the pool.
     /// </summary>
     internal static void Write(string directory)
     {
@@ -94,9 +94,17 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
         }
 
         string former = LastOfFormerBoot(directory)?.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture) ?? "";
+        byte[] content = Encoding.ASCII.GetBytes($"{BootId.Current} {former,20} {Stopwatch.GetTimestamp(),20}\n");
         using FileStream file = new(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
-        file.Write(Encoding.ASCII.GetBytes($"{BootId.Current} {former,20} {Stopwatch.GetTimestamp(),20}\n"));
-        FileSync.Flush(file.SafeFileHandle, path);
+        try
+        {
+            file.Write(content);
+            FileSync.Flush(file.SafeFileHandle, path);
+        }
+        catch (IOException)
+        {
+            WholeFile.Replace(path, content);
+        }
     }
 
     /// <summary>The time of the last probe before this boot, by that boot's clock. Null if unknown.</summary>

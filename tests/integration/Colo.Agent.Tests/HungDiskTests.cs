@@ -1,5 +1,6 @@
 using Colo.Agent.Pools;
 using Colo.Contracts;
+using Colo.Linux;
 using Colo.Testing;
 using Colo.Testing.Disks;
 using static Colo.Agent.Tests.AgentPair;
@@ -70,6 +71,21 @@ public class HungDiskTests
 
         PoolProbe.LastOfFormerBoot(disk.Directory).ShouldBeNull();
         Should.NotThrow(() => PoolProbe.Write(disk.Directory));
+    }
+
+    [Fact]
+    public async Task A_block_of_the_probe_file_that_cannot_be_flushed_is_replaced()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        await using FaultyDisk disk = await FaultyDisk.CreateAsync(directory.File("disk"), "colo-test", canFail: true);
+        PoolProbe.Write(disk.Directory);
+        disk.FailFlushesOfFile(Path.Combine(disk.Directory, ".probe"));
+
+        PoolProbe.Write(disk.Directory);
+        long failures = DiskCache.Of(disk.Directory).FailedFlushes;
+        PoolProbe.Write(disk.Directory);
+
+        DiskCache.Of(disk.Directory).FailedFlushes.ShouldBe(failures, "each failure also fails the replicas of the pool");
     }
 
     [Fact]

@@ -110,10 +110,15 @@ public sealed class FaultyDisk : IAsyncDisposable
     /// <returns>An action that ends the fault.</returns>
     public Action BreakFile(string path)
     {
-        int file = Posix.Open(Path.Combine(Below, Path.GetRelativePath(Directory, path)), Posix.O_PATH);
-        ulong inode = InodeOf(file) ?? throw new FileNotFoundException(path);
-        _ = Posix.Close(file);
+        ulong inode = InodeAt(path);
         return FailFiles((opcode, other) => opcode != FuseOpcode.Fsync && InodeOf(other) == inode);
+    }
+
+    /// <summary>The file has a block that can be read but not written. A new file of the same name works.</summary>
+    public Action FailFlushesOfFile(string path)
+    {
+        ulong inode = InodeAt(path);
+        return FailFiles((opcode, other) => opcode == FuseOpcode.Fsync && InodeOf(other) == inode);
     }
 
     /// <summary>Like <see cref="BreakFile"/>, for all present and future files whose name starts with the prefix.</summary>
@@ -194,6 +199,14 @@ public sealed class FaultyDisk : IAsyncDisposable
     {
         faults.FailsFile = fails;
         return () => faults.FailsFile = null;
+    }
+
+    private ulong InodeAt(string path)
+    {
+        int file = Posix.Open(Path.Combine(Below, Path.GetRelativePath(Directory, path)), Posix.O_PATH);
+        ulong inode = InodeOf(file) ?? throw new FileNotFoundException(path);
+        _ = Posix.Close(file);
+        return inode;
     }
 
     private static bool IsNamed(int descriptor, string prefix) =>
