@@ -90,7 +90,7 @@ internal sealed partial class StagedVolumes
 
         bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching;
         bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
-            && await ToolsOf(request.Name).HasStoppedAsync(state.StagingPath);
+            && await ToolsOf("").HasStoppedAsync(state.StagingPath);
         if (isUsable && !hasStopped)
         {
             return volume;

@@ -14,6 +14,9 @@ namespace Colo.Agent.Devices;
 /// <param name="key">The volume. While a program runs for it, even one that a former agent started, others fail with ABORTED.</param>
 internal sealed class VolumeTools(string socketPath, string key)
 {
+    /// <summary>A filesystem that has stopped fails at once. One that is frozen or waits for its disk does not answer.</summary>
+    private static readonly TimeSpan StoppedCheckTimeout = TimeSpan.FromSeconds(5);
+
     /// <summary>
     /// Only the flags that a mount has when it is created propagate to the kubelet's mount namespace. So the script makes a private mount
     /// read-only first, and binds that one.
@@ -77,7 +80,8 @@ internal sealed class VolumeTools(string socketPath, string key)
     /// <remarks>Sets the root's access time twice, because ext4 notices an aborted journal only during the next change.</remarks>
     public async Task<bool> HasStoppedAsync(string path)
     {
-        string error = (await TryRunAsync("touch", "-a", "--no-create", path, path)).Error;
+        Task<ToolReply> touch = TryRunAsync("touch", "-a", "--no-create", path, path);
+        string error = await Task.WhenAny(touch, Task.Delay(StoppedCheckTimeout)) == touch ? (await touch).Error : "";
         return error.Contains("Read-only file system", StringComparison.Ordinal)
             || error.Contains("Input/output error", StringComparison.Ordinal);
     }

@@ -277,6 +277,25 @@ public sealed class StageTests(MemoryNode host) : IClassFixture<MemoryNode>
     }
 
     [Fact]
+    public async Task A_new_pod_gets_a_frozen_filesystem_so_that_it_can_thaw_it()
+    {
+        (Claim claim, _) = host.Create("ext4");
+        await claim.StartPodAsync();
+        (await Node.TryRunAsync($"fsfreeze --freeze {claim.Target()}")).ExitCode.ShouldBe(0);
+        try
+        {
+            await claim.PublishAsync("next");
+        }
+        finally
+        {
+            await Node.TryRunAsync($"fsfreeze --unfreeze {claim.Target()}");
+        }
+
+        await claim.WriteAsync("works", "next");
+        await claim.UnstageAsync();
+    }
+
+    [Fact]
     public async Task A_leaked_mount_neither_blocks_the_unstage_nor_keeps_unwritten_data()
     {
         Claim claim = host.Create("ext4").Claim;
