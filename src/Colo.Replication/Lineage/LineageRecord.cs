@@ -80,7 +80,7 @@ public sealed record LineageRecord
     /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>
     internal bool MayBeReverted => Attached && (HasNewLife || HasRebooted);
 
-    /// <summary>Like <see cref="MayMissWrites"/>, but an interrupted flush alone does not count. It has usually succeeded.</summary>
+    /// <summary>This copy may lack writes for another reason than an interrupted flush, which has usually succeeded.</summary>
     internal bool IsRecoveringLostCache => MayMissWrites && (HasNewLife || NeedsVerify);
 
     /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>

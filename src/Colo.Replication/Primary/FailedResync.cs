@@ -11,7 +11,7 @@ internal sealed class FailedResync(TimeProvider time)
     /// <summary>The longest time from freeing space to the next attempt.</summary>
     private static readonly TimeSpan LongestPauseIfFull = TimeSpan.FromSeconds(30);
 
-    /// <summary>Longer, because each failed flush also fails the other busy replicas in that pool.</summary>
+    /// <summary>This pause is longer, because each failed flush also fails the other busy replicas in that pool.</summary>
     private static readonly TimeSpan LongestPauseIfFailing = TimeSpan.FromMinutes(5);
 
     private volatile Failure? last;
@@ -26,7 +26,7 @@ internal sealed class FailedResync(TimeProvider time)
         : failure.IsFull ? $"the pool of {node} is full. Free some space there. The resync is retried"
         : $"the disk of {node} fails to flush. Repair it, or exclude that node from placement. The resync is retried";
 
-    /// <summary>All failed requests of one attachment count once. A single failed flush causes no pause, because it may pass.</summary>
+    /// <summary>All failed requests of one attachment count once. The first failed flush causes no pause. It may be temporary.</summary>
     public void Note(Attachment secondary, BlockStatus status)
     {
         Failure? former = Of(secondary.Link.PeerNode);
