@@ -28,7 +28,7 @@ public sealed partial class PrimaryReplica
         private readonly DirtyBitmap toCopy;
         private readonly IBlockDevice local;
         private readonly ReplicaLineage? lineage;
-        private readonly bool hasLostWrites;
+        private readonly bool isRecoveringLostCache;
         private readonly ResyncThrottle throttle;
         private readonly long totalBytes;
         private readonly PrimaryReplicaOptions options;
@@ -52,7 +52,7 @@ public sealed partial class PrimaryReplica
             (this.primary, this.attachment) = (primary, attachment);
             (local, options, time) = (primary.local, primary.options, primary.time);
             lineage = attachment.Mode == AttachMode.Recopy ? null : primary.lineage;
-            hasLostWrites = primary.lineage is { Record.IsRecoveringLostCache: true };
+            isRecoveringLostCache = primary.lineage is { Record.IsRecoveringLostCache: true };
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
@@ -299,7 +299,7 @@ public sealed partial class PrimaryReplica
                 return Fail(read, $"reading {piece} of the secondary disk: {read}");
             }
 
-            if (hasLostWrites && length <= GrainBytes)
+            if (isRecoveringLostCache && length <= GrainBytes)
             {
                 // This disk may lack the content. The copy fails at its end, so that everything else is recovered.
                 primary.outOfSync.MarkLocalFailed(piece);
