@@ -89,6 +89,8 @@ internal sealed partial class StagedVolumes
         }
 
         bool isUsable = isSame && !volume.IsBroken && !state.IsDetaching;
+
+        // The check runs without the volume's key, so that it blocks no other call if it hangs.
         bool hasStopped = isUsable && state.IsComplete && request is { IsBlock: false, IsReadOnly: false }
             && await ToolsOf("").HasStoppedAsync(state.StagingPath);
         if (isUsable && !hasStopped)

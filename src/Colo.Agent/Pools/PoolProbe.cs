@@ -82,7 +82,7 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
     /// <summary>
     /// Writes a few bytes durably. Blocks while the disk hangs. It overwrites in place, so a full pool counts as healthy: allocated blocks
-    /// can still be written. If the write fails, it tries a new file, so that one bad block does not fail the pool.
+    /// can still be written. If the write fails, it replaces the file. That avoids a bad block, but needs free space.
     /// </summary>
     internal static void Write(string directory)
     {
