@@ -20,6 +20,13 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 {
     private const string FileName = ".probe";
 
+    /// <summary>A disk that resets leaves one such file each time. Beyond this number, the oldest is deleted.</summary>
+    private const int MaxBadFiles = 16;
+
+    private const int ReserveBytes = 128;
+
+    private static readonly ConcurrentDictionary<string, Lock> Replacing = new(StringComparer.Ordinal);
+
     private readonly ConcurrentDictionary<string, PoolHealth> health = new(StringComparer.Ordinal);
     private readonly Dictionary<string, Task<PoolHealth>> running = new(StringComparer.Ordinal);
 
@@ -82,28 +89,24 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 
     /// <summary>
     /// Writes a few bytes durably. Blocks while the disk hangs. It overwrites in place, so a full pool counts as healthy: allocated blocks
-    /// can still be written. If the write fails, it replaces the file. That avoids a bad block, but needs free space.
+    /// can still be written. If the write fails, it replaces the file, so that one bad block does not fail the pool.
     /// </summary>
     internal static void Write(string directory)
     {
         string path = Path.Combine(directory, FileName);
-        if (TryRead(path) is null)
-        {
-            // A write of a part of a bad block fails too.
-            File.Delete(path);
-        }
-
+        string? before = TryRead(path);
         string former = LastOfFormerBoot(directory)?.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture) ?? "";
         byte[] content = Encoding.ASCII.GetBytes($"{BootId.Current} {former,20} {Stopwatch.GetTimestamp(),20}\n");
-        using FileStream file = new(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
-        try
+
+        // A write of a part of an unreadable block would fail too.
+        if (before is null || !TryOverwrite(path, content))
         {
-            file.Write(content);
-            FileSync.Flush(file.SafeFileHandle, path);
+            Replace(path, content);
         }
-        catch (IOException)
+        else if (!before.StartsWith(BootId.Current, StringComparison.Ordinal))
         {
-            WholeFile.Replace(path, content);
+            // Once per boot, because each attempt may meet a bad block.
+            WholeFile.FillReserve(NextPath(path), ReserveBytes);
         }
     }
 
@@ -122,6 +125,37 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
                 ? DateTimeOffset.FromUnixTimeMilliseconds(time)
             : null;
     }
+
+    private static bool TryOverwrite(string path, byte[] content)
+    {
+        using FileStream file = new(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
+        try
+        {
+            file.Write(content);
+            FileSync.Flush(file.SafeFileHandle, path);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Keeps the former file, so that no volume gets its block. In a full pool, the reserve becomes the new file.</summary>
+    private static void Replace(string path, byte[] content)
+    {
+        lock (Replacing.GetOrAdd(path, static _ => new()))
+        {
+            WholeFile.Replace(NextPath(path), content, ReserveBytes);
+
+            // A missing file has the oldest time.
+            string bad = Enumerable.Range(1, MaxBadFiles).Select(n => $"{path}.bad{n}").MinBy(File.GetLastWriteTimeUtc)!;
+            File.Move(path, bad, overwrite: true);
+            File.Move(NextPath(path), path, overwrite: true);
+        }
+    }
+
+    private static string NextPath(string path) => path + ".next";
 
     /// <returns>Null if the file is unreadable.</returns>
     private static string? TryRead(string path)

@@ -73,19 +73,23 @@ public class HungDiskTests
         Should.NotThrow(() => PoolProbe.Write(disk.Directory));
     }
 
-    [Fact]
-    public async Task A_block_of_the_probe_file_that_cannot_be_flushed_is_replaced()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_block_of_the_probe_file_that_cannot_be_flushed_is_replaced_and_stays_allocated(bool isFull)
     {
         using TempDirectory directory = new(onTmpfs: true);
         await using FaultyDisk disk = await FaultyDisk.CreateAsync(directory.File("disk"), "colo-test", canFail: true);
         PoolProbe.Write(disk.Directory);
         disk.FailFlushesOfFile(Path.Combine(disk.Directory, ".probe"));
+        await (isFull ? disk.FillAsync() : Task.CompletedTask);
 
         PoolProbe.Write(disk.Directory);
         long failures = DiskCache.Of(disk.Directory).FailedFlushes;
         PoolProbe.Write(disk.Directory);
 
         DiskCache.Of(disk.Directory).FailedFlushes.ShouldBe(failures, "each failure also fails the replicas of the pool");
+        Directory.GetFiles(disk.Directory, ".probe.bad*").ShouldHaveSingleItem();
     }
 
     [Fact]

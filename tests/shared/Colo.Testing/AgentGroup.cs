@@ -145,7 +145,7 @@ public sealed class AgentGroup : IAsyncDisposable
             return status is { Volumes: [], Node: { Stopping: false, BufferMemoryReservedBytes: 0 } }
                 && Directory.GetDirectories(agent.PoolDirectory) is []
                 && DirectoriesOf(agent).SelectMany(path => Directory.GetFiles(path, "*", SearchOption.AllDirectories))
-                    .All(file => Path.GetFileName(file) is ".probe" or ".agent-id");
+                    .All(file => Path.GetFileName(file) is ".probe" or ".probe.next.reserve" or ".agent-id");
         }
         catch (Exception e) when (e is RpcException or IOException)
         {
