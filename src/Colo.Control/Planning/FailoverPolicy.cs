@@ -63,8 +63,8 @@ public static class FailoverPolicy
 
         if (request.ForceUid is null)
         {
-            return survivor is { MayMissWrites: true } && primary is { Serves: true, PoolFailingFor: null }
-                ? Refuse($"{survivor.Node} lost power or failed a flush, and may lack writes that {primary.Node} has", point)
+            return WorseCopyRefusal(primary, survivor) is { } worse
+                ? Refuse(worse, point)
                 : Eligible(record, survivor, point, complete, command);
         }
 
@@ -104,6 +104,13 @@ public static class FailoverPolicy
             : $"{successor!.Node} holds an older copy, and may miss writes that {record.Primary} acknowledged{UnreachableRisk(primary)}";
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
+
+    /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
+    internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
+        survivor is { MayMissWrites: true } && primary is { Answers: true, PoolFailingFor: null }
+        && (primary.Serves || primary.HasInterruptedFlush || primary.IsClosing)
+            ? $"{survivor.Node} lost power or failed a flush, and may lack writes that {primary.Node} has"
+            : null;
 
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>
     public static string UnreachableRisk(ObservedReplica former) =>

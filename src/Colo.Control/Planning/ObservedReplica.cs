@@ -89,6 +89,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
+    /// <summary>Primary: the state is Faulted only because its agent died in a flush. It probably has every write.</summary>
+    public bool HasInterruptedFlush { get; init; }
+
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }
 
@@ -207,6 +210,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         BufferLimitBytes = status.BufferLimitBytes,
         CheckpointWanted = status.CheckpointWanted,
         MayMissWrites = status.MayMissWrites,
+        HasInterruptedFlush = status.InterruptedFlush,
         Fill = status.FillState,
         FillReport = status.Fill,
         CannotRepair = status.CannotRepair,

@@ -363,7 +363,8 @@ public static class VolumePlanner
                 + $"`{input.ForcedFailoverCommand}` promotes it, and discards the copy on {primary.Node}";
         }
 
-        return FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
+        return FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary)
+            ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 
     /// <summary>

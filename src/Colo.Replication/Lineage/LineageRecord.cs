@@ -50,8 +50,8 @@ public sealed record LineageRecord
     public bool ServedAlone { get; init; }
 
     /// <summary>
-    /// The node lost power, or a flush of the disk failed or was interrupted, while the other copy was in sync. So this copy may lack
-    /// acknowledged writes that the other one has.
+    /// The node lost power, or a flush of the disk failed, while the other copy was in sync. So this copy may lack acknowledged writes
+    /// that the other one has.
     /// </summary>
     public bool MayMissWrites { get; init; }
 
@@ -74,14 +74,14 @@ public sealed record LineageRecord
     /// <summary>The node has rebooted since the last attach. It may be a snapshot of a stopped agent.</summary>
     public bool HasRebooted { get; init; }
 
-    /// <summary>The agent died in a flush, which may have failed. An announcement or a start as primary resets this.</summary>
+    /// <summary>
+    /// The agent died in a flush, and the unflushed writes have not been copied from the other disk since. Such a flush has usually
+    /// succeeded. So this copy may take over, and is better than one that <see cref="MayMissWrites"/>.
+    /// </summary>
     public bool HasInterruptedFlush { get; init; }
 
     /// <summary>This primary may be a snapshot that is older than its secondary. Only an attach can show that.</summary>
     internal bool MayBeReverted => Attached && (HasNewLife || HasRebooted);
-
-    /// <summary>This copy may lack writes for another reason than an interrupted flush, which has usually succeeded.</summary>
-    internal bool IsRecoveringLostCache => MayMissWrites && (HasNewLife || NeedsVerify);
 
     /// <summary>Either copy had a new life at an attach, and no verify or full copy has followed.</summary>
     public bool NeedsVerify { get; init; }
@@ -147,7 +147,8 @@ public sealed record LineageRecord
         : Suspects;
 
     /// <summary>From now on, the writes that this copy may lack are not copied back.</summary>
-    internal LineageRecord GiveUpMissingWrites() => MayMissWrites ? this with { MayMissWrites = false, Losses = Losses.GivenUp() } : this;
+    internal LineageRecord GiveUpMissingWrites() =>
+        this with { MayMissWrites = false, HasInterruptedFlush = false, Losses = MayMissWrites ? Losses.GivenUp() : Losses };
 
     internal LineageRecord Begin(GenerationId next) =>
         Current == next ? this : Current.IsNone ? this with { Current = next }

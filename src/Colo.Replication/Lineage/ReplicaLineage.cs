@@ -197,7 +197,8 @@ public sealed class ReplicaLineage
             next = next with
             {
                 Suspects = [.. next.Suspects.Union(leftover).Order()],
-                MayMissWrites = next.MayMissWrites || record.Life != life || record.HasInterruptedFlush,
+                MayMissWrites = next.MayMissWrites || record.Life != life,
+                HasInterruptedFlush = record.HasInterruptedFlush,
             };
         }
         else if (IsTracking)
@@ -380,7 +381,10 @@ public sealed class ReplicaLineage
             return false;
         }
 
-        await WriteAsync(record with { Base = default, ServedAlone = false, MayMissWrites = false, Suspects = [], AtRisk = [] });
+        await WriteAsync(record with
+        {
+            Base = default, ServedAlone = false, MayMissWrites = false, HasInterruptedFlush = false, Suspects = [], AtRisk = [],
+        });
         await EndMapAsync();
         RolledBack = [];
         return true;

@@ -30,7 +30,10 @@ public sealed partial class PrimaryReplica
     private bool HasFailedFlush => options.Disk is { FlushFailure: not BlockStatus.Ok };
 
     /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>
-    private bool IsRecovering => lineage is { Record.MayMissWrites: true };
+    private bool IsRecovering => lineage?.Record is { MayMissWrites: true } or { HasInterruptedFlush: true };
+
+    /// <summary>Unlike <see cref="MayMissWrites"/>, this is false after an interrupted flush, which has usually succeeded.</summary>
+    private bool HasLostCache => lineage is { Record.MayMissWrites: true } || HasFailedFlush;
 
     /// <summary>Only the secondary can tell a reboot or a power loss from a revert to a snapshot.</summary>
     private bool MayBeReverted => serve.State == ServeState.Waiting && lineage is { Record.MayBeReverted: true };
@@ -107,7 +110,7 @@ public sealed partial class PrimaryReplica
     private void Recovered()
     {
         mayReopen = true;
-        if (IsRecovering)
+        if (lineage is { Record.MayMissWrites: true })
         {
             ForgetEarlierLoss();
         }

@@ -173,7 +173,7 @@ public sealed partial class PrimaryReplica
             Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
         }
 
-        if (read != BlockStatus.IoError || MayMissWrites || remote != CompleteSecondary)
+        if (read != BlockStatus.IoError || HasLostCache || remote != CompleteSecondary)
         {
             return read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
         }

@@ -52,7 +52,7 @@ public sealed partial class PrimaryReplica
             (this.primary, this.attachment) = (primary, attachment);
             (local, options, time) = (primary.local, primary.options, primary.time);
             lineage = attachment.Mode == AttachMode.Recopy ? null : primary.lineage;
-            isRecoveringLostCache = primary.lineage is { Record.IsRecoveringLostCache: true };
+            isRecoveringLostCache = primary.lineage is { Record.MayMissWrites: true };
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);

@@ -11,6 +11,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 {
     internal const string MissesWrites = "the disk lost power or failed a flush, and may lack acknowledged writes that the other copy has";
 
+    internal const string InterruptedFlush = "the agent died in a flush that may have failed, and the other copy is not attached yet";
+
     internal const string Unconfirmed = "the node has rebooted, and the other copy has not confirmed yet that this one is current";
 
     internal const string OlderCopy =
@@ -113,7 +115,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     /// <summary>Why another copy should become primary. Null if this one can serve.</summary>
     public string? FailoverReason =>
         records.HoldsOlderCopy || isRolledBack ? OlderCopy
-        : awaitsTakeover && !MayMissWrites && lineage is { Record.HasNewLife: false } ? Unconfirmed
+        : awaitsTakeover && !HasLostCache && lineage is { Record.HasNewLife: false } ? IsRecovering ? InterruptedFlush : Unconfirmed
         : awaitsTakeover || Attached is { IsStalled: true } ? MissesWrites
         : IsDiskHung ? DiskHung
         : CannotStoreGuests || CannotStoreSyncPoints ? "its lineage cannot be written"
@@ -179,7 +181,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
         if (serve.State is ServeState.Replicating or ServeState.Waiting && IsRecovering)
         {
-            throw Refused("the primary lost power and is still recovering writes from the secondary. Detach the secondary after that");
+            throw Refused("the primary has crashed and is still recovering writes from the secondary. Detach the secondary after that");
         }
 
         return MayBeReverted ? throw Refused($"{Unconfirmed}. Detach the secondary after that") : DetachAsync(term, token);

@@ -55,6 +55,7 @@ public sealed partial class Replica
         else if (primary?.FailoverReason is { } failoverReason)
         {
             (status.State, status.Fault) = (ReplicaState.Faulted, failoverReason);
+            status.InterruptedFlush = failoverReason == PrimaryReplica.InterruptedFlush;
         }
 
         DescribeContent(status);

@@ -118,6 +118,24 @@ public class FailedFlushTests
     }
 
     [Fact]
+    public async Task A_primary_that_died_in_a_flush_says_so_and_may_take_over_again_before_its_recopy()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
+        string uid = await pair.CreateAsync("doubt");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await pair.A.KillAsync();
+        await File.WriteAllBytesAsync(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "flush.slow.running"), []);
+        await pair.B.KillAsync();
+
+        await pair.A.StartAsync();
+
+        await Eventually.TrueAsync(
+            async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Faulted, InterruptedFlush: true }, "a waits for b");
+        await pair.A.Client.CheckPromotionAsync(new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+    }
+
+    [Fact]
     public async Task A_verify_that_meets_a_lost_write_keeps_the_good_copy_and_the_guest_reads_from_that()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();

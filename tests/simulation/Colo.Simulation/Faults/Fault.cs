@@ -202,6 +202,9 @@ internal enum FaultKind
 
     /// <summary>The disk discards its own cache, and reports that only to a flush of another volume.</summary>
     FlushOfOtherVolumeFails,
+
+    /// <summary>The primary's agent dies in a flush that succeeds. The secondary loses power, and the operator is away.</summary>
+    KilledInFlushBesidePowerLoss,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -71,6 +71,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.ForcedToHalfCopiedDisk => ForceToHalfCopiedAsync(),
             FaultKind.CheckpointsStopped => StopCheckpointsAsync(),
             FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails => LoseDiskCacheAsync(),
+            FaultKind.KilledInFlushBesidePowerLoss => KillBesidePowerLossAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -408,6 +409,34 @@ internal sealed class Revert(SimWorld world, Fault fault)
         if (hasRecovered && machine.Medium!.DropCache())
         {
             world.Violated(new("9 the copies are equal", $"{machine.Node} is in sync, but has some writes only in its page cache"));
+        }
+    }
+
+    /// <summary>The operator returns when the secondary no longer refuses to take over, and the primary still waits for it.</summary>
+    private async Task KillBesidePowerLossAsync()
+    {
+        (Machine primary, Machine secondary) = (Primary, Secondary);
+        world.Operator!.Process.Kill();
+        await DelayAsync(1, 2);
+        long term = Record.Term;
+        world.Guests.Single(g => g.Node == primary.Node).WriteBurst();
+        if (await UntilAsync(() => IsInSync && secondary.Medium!.DirtySectors().Length > 0, StepPollPause))
+        {
+            world.Coverage.Count($"fault:{fault.Kind}");
+            power.Kill(primary);
+            primary.Medium!.HasInterruptedFlush = true;
+            power.Off(secondary);
+            power.On(secondary);
+            await DelayAsync(10, 10.5);
+            power.StartAgent(primary);
+            await process.Time.DelayAsync(fault.Lasts);
+        }
+
+        world.Operator = SimOperator.Start(world);
+        await UntilAsync(() => IsInSync);
+        if (Record.Term > term && Primary == secondary)
+        {
+            world.Violated(new("3 failover gives every acknowledged write", $"{secondary.Node} lost power, but replaced a complete copy"));
         }
     }
 

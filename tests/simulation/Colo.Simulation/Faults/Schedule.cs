@@ -36,7 +36,7 @@ internal static class Schedule
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
         FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
-        FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
+        FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails, FaultKind.KilledInFlushBesidePowerLoss,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -68,6 +68,7 @@ internal static class Schedule
     public static bool IsRevert(Fault fault) =>
         fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
             or FaultKind.RecordRestoredInSwitchover or FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails
+            or FaultKind.KilledInFlushBesidePowerLoss
         || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -151,6 +152,7 @@ internal static class Schedule
         double lostCaches = seed % 1000 is (>= 120 and < 149) or (>= 450 and < 500) && Profile.Of(seed).KeepsLineage ? 1 : 0;
         Add("kills in a failing flush", lostCaches, FaultKind.KilledInFailingFlush, length, (0, 6), onAnyNode: true);
         Add("flushes of other volumes", lostCaches, FaultKind.FlushOfOtherVolumeFails, length, (0, 0), onAnyNode: true);
+        Add("kills beside a power loss", lostCaches, FaultKind.KilledInFlushBesidePowerLoss, length, (21, 30));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -220,6 +220,22 @@ public sealed class FailoverTests
         Actions(Given.Silent("node-a", 30))[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_primary_that_died_in_a_flush_is_not_replaced_by_a_secondary_that_lost_power(bool isRequested)
+    {
+        ObservedReplica primary = Given.Primary() with { State = ReplicaState.Faulted, Suspended = true, HasInterruptedFlush = true };
+        ObservedReplica secondary = Given.Secondary(stage: ReplicaState.Prepared);
+        VolumeIntent intent = new() { Failover = isRequested ? new FailoverRequest(7) : null };
+
+        Given.Plan(Given.Record(), primary, secondary, Given.Spec(), intent).State.ShouldBe(VolumeState.TakingOver);
+        VolumePlan plan = Given.Plan(Given.Record(), primary, secondary with { MayMissWrites = true }, Given.Spec(), intent);
+
+        plan.Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.StartSecondary>();
+        plan.Message.ShouldContain("node-b lost power");
+    }
+
     [Fact]
     public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
