@@ -28,9 +28,11 @@ internal static class Errno
     public const int ECONNABORTED = 103;
     public const int EDQUOT = 122;
 
+    /// <summary>
+    /// For a call on an open file. EROFS and EPERM are I/O errors there, because ext4 and btrfs turn read-only when their disk fails.
+    /// </summary>
     public static BlockStatus ToStatus(int errno) => errno switch
     {
-        EPERM or EACCES or EROFS => BlockStatus.NotPermitted,
         ENOMEM => BlockStatus.OutOfMemory,
         EINVAL => BlockStatus.InvalidArgument,
         ENOSPC or EDQUOT or EFBIG => BlockStatus.NoSpace,

@@ -8,6 +8,9 @@ internal sealed class DiskFaults : IDisposable
     /// <summary>Fails every request with EIO.</summary>
     public bool Fails { get; set; }
 
+    /// <summary>Fails writes with EROFS, as ext4 does after it has aborted its journal.</summary>
+    public bool IsReadOnly { get; set; }
+
     /// <summary>Fails only flushes.</summary>
     public bool FailsFlushes { get; set; }
 
@@ -45,7 +48,7 @@ internal sealed class DiskFaults : IDisposable
             _ => false,
         };
         fails |= opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync && FailsFile?.Invoke(opcode, descriptor) == true;
-        return fails ? Posix.EIO : 0;
+        return fails ? Posix.EIO : IsReadOnly && opcode == FuseOpcode.Write ? Posix.EROFS : 0;
     }
 
     public void Dispose() => answers.Dispose();

@@ -84,6 +84,9 @@ public sealed class FaultyDisk : IAsyncDisposable
         });
     }
 
+    /// <summary>Writes are answered EROFS, also on open files.</summary>
+    public void TurnReadOnly() => faults.IsReadOnly = true;
+
     /// <summary>Only flushes are answered EIO.</summary>
     public Task<Func<Task>> FailFlushesAsync()
     {
@@ -176,6 +179,7 @@ public sealed class FaultyDisk : IAsyncDisposable
     public void Heal()
     {
         (faults.Fails, faults.FailsFlushes, faults.FailsFileFlushes, faults.FailsFile) = (false, false, false, null);
+        faults.IsReadOnly = false;
         faults.GoOn();
     }
 
