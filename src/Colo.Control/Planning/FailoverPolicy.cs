@@ -107,9 +107,9 @@ public static class FailoverPolicy
 
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
-        survivor is { MayMissWrites: true } && primary is { Answers: true, PoolFailingFor: null }
+        survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
         && (primary.Serves || primary.HasInterruptedFlush || primary.IsClosing)
-            ? $"{survivor.Node} lost power or failed a flush, and may lack writes that {primary.Node} has"
+            ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
             : null;
 
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>

@@ -12,7 +12,7 @@ public enum PrimaryHealth
 
     Faulted,
 
-    /// <summary>It lost power before its promotion. The former primary has every write and takes over again, whatever the policy.</summary>
+    /// <summary>It may have lost writes before its promotion. The former primary takes over again, whatever the policy.</summary>
     Incomplete,
 }
 
@@ -50,8 +50,8 @@ public static class FailureDetector
         VolumeRecord record, ObservedReplica primary, ObservedReplica? former, VolumeInput input)
     {
         // A faulted copy cannot be promoted. It follows the rules for faults, which also reopen both copies if both lost power.
-        if (primary is not { Answers: true, Role: Role.Secondary, MayMissWrites: true, State: not ReplicaState.Faulted }
-            || former is not { MayMissWrites: false } || former.IsSecondaryOf(record.Term)
+        if (primary is not { Answers: true, Role: Role.Secondary, State: not ReplicaState.Faulted }
+            || former is null || former.RiskOfLoss >= primary.RiskOfLoss || former.IsSecondaryOf(record.Term)
             || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
         {
             return null;

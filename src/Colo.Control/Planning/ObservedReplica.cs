@@ -89,8 +89,11 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <summary>Primary: the state is Faulted only because its agent died in a flush. It probably has every write.</summary>
+    /// <summary>Its agent died in a flush, which has probably succeeded. A primary is Faulted only for that reason.</summary>
     public bool HasInterruptedFlush { get; init; }
+
+    /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
+    public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
 
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }

@@ -6,6 +6,9 @@ namespace Colo.Replication;
 // A failover: the control plane calls CheckPromotion, changes the record, then calls Stop with failover, which promotes.
 public sealed partial class Replica
 {
+    /// <summary>The term of the last successful check in this process, or 0.</summary>
+    private long checkedTerm;
+
     /// <summary>
     /// Throws unless this replica could serve as primary now. Stores whether the user accepts data loss for this term. Runs without the
     /// gate, so that a call that waits for a peer cannot delay a failover.
@@ -41,6 +44,7 @@ public sealed partial class Replica
         await metadata.UpdateAsync(
             s => term > s.Spec.Term && acceptDataLoss != (s.ForcedTerm == term) ? s with { ForcedTerm = acceptDataLoss ? term : 0 } : s,
             always: true);
+        Volatile.Write(ref checkedTerm, term);
         if (acceptDataLoss)
         {
             secondary?.Replica.Follower?.Leave("a user forces a failover");
@@ -83,6 +87,14 @@ public sealed partial class Replica
             // still be resynced.
             SetFault(refusal);
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
+        }
+
+        // The caller may not have seen the restart yet. This is no fault, because the copy serves if the former primary stays away.
+        if (lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && before.ForcedTerm != term
+            && record!.SecondaryState == SecondaryState.InSync && IsWithinTakeoverTimeout)
+        {
+            throw new VolumeFaultException(
+                VolumeFaultKind.Precondition, "the agent died in a flush that may have failed, so the former primary should take over");
         }
 
         Follower? follower = await AwaitFollowerAsync(record!);
@@ -156,8 +168,9 @@ public sealed partial class Replica
 
     private bool MayMissWrites =>
         !IsOpen ? metadata.Known is { MayMissWrites: true }
-        : lineage is { Record.MayMissWrites: true }
-            && (secondary is null || environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout);
+        : lineage is { Record.MayMissWrites: true } && (secondary is null || IsWithinTakeoverTimeout);
+
+    private bool IsWithinTakeoverTimeout => environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout;
 
     /// <summary>A user accepts the loss of recent writes, not of the whole disk. A QEMU primary assigns no generation.</summary>
     private string? EmptyCopyRefusal =>

@@ -132,7 +132,40 @@ public class FailedFlushTests
 
         await Eventually.TrueAsync(
             async () => await pair.A.StatusAsync(uid) is { State: ReplicaState.Faulted, InterruptedFlush: true }, "a waits for b");
-        await pair.A.Client.CheckPromotionAsync(new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+        await pair.A.Client.CheckPromotionAsync(
+            new() { Volume = Ref(uid, 3), RecoveryPoint = RecoveryPoint.LatestWrite, Pool = "default" });
+    }
+
+    [Fact]
+    public async Task A_candidate_that_died_in_a_flush_after_its_check_is_promoted_only_after_another_check()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
+        string uid = await pair.CreateAsync("candidate");
+        long term = pair.RecordTakeover(uid, SecondaryState.InSync);
+        await pair.B.KillAsync();
+        await File.WriteAllBytesAsync(Path.Combine(pair.B.BufferDirectory, pair.B.Node, uid, "flush.slow.running"), []);
+        await pair.B.StartAsync();
+        StopRequest promote = new() { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite };
+
+        RpcException refused = await Should.ThrowAsync<RpcException>(async () => await pair.B.Client.StopAsync(promote));
+
+        refused.Status.Detail.ShouldContain("died in a flush");
+        (await pair.B.StatusAsync(uid)).InterruptedFlush.ShouldBeTrue();
+        await pair.B.Client.CheckPromotionAsync(new() { Volume = promote.Volume, RecoveryPoint = promote.RecoveryPoint, Pool = "default" });
+        await pair.B.Client.StopAsync(promote);
+    }
+
+    [Fact]
+    public async Task A_file_system_that_turns_read_only_returns_the_error_that_is_held_for_a_failover()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("aborted");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        pair.DiskOfA!.TurnReadOnly();
+
+        (await guest.FillAsync(0x12)).ShouldBe(BlockStatus.IoError);
     }
 
     [Fact]

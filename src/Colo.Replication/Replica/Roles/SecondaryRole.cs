@@ -262,6 +262,7 @@ public sealed class SecondaryRole
         status.Connected = IsConnected;
         status.PrimarySilent = exports is { IsPrimarySilent: true };
         status.MayMissWrites = lineage.Record.MayMissWrites;
+        status.InterruptedFlush = lineage.Record.HasInterruptedFlush;
         status.HoldsOlder = replica.HoldsOlder;
         status.DroppedOlder = replica.HasDroppedOlder;
         status.WithoutCheckpoints = !replica.KeepsCheckpoint;

@@ -205,6 +205,9 @@ internal enum FaultKind
 
     /// <summary>The primary's agent dies in a flush that succeeds. The secondary loses power, and the operator is away.</summary>
     KilledInFlushBesidePowerLoss,
+
+    /// <summary>As <see cref="KilledInFailingFlush"/>, on the candidate of a requested failover that the record already names.</summary>
+    KilledInFlushOfPromotion,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -72,6 +72,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.CheckpointsStopped => StopCheckpointsAsync(),
             FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails => LoseDiskCacheAsync(),
             FaultKind.KilledInFlushBesidePowerLoss => KillBesidePowerLossAsync(),
+            FaultKind.KilledInFlushOfPromotion => KillInPromotionAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -437,6 +438,27 @@ internal sealed class Revert(SimWorld world, Fault fault)
         if (Record.Term > term && Primary == secondary)
         {
             world.Violated(new("3 failover gives every acknowledged write", $"{secondary.Node} lost power, but replaced a complete copy"));
+        }
+    }
+
+    private async Task KillInPromotionAsync()
+    {
+        (Machine candidate, long term) = (Secondary, Record.Term);
+        world.Guests.Single(g => g.Node == Record.Primary).WriteBurst();
+        world.Intent = world.Intent with { Failover = new FailoverRequest(term, RecoveryPoint.LatestWrite) };
+        if (!await UntilAsync(() => Record.Term > term, StepPollPause) || candidate.State!.Spec.Role != Role.Secondary)
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        power.Kill(candidate);
+        candidate.Medium!.InterruptFailingFlush();
+        await process.Time.DelayAsync(fault.Lasts);
+        power.StartAgent(candidate);
+        if (await UntilAsync(() => IsInSync) && Record.Term == term + 1)
+        {
+            world.Violated(new("3 failover gives every acknowledged write", $"{candidate.Node} died in a flush, but was promoted"));
         }
     }
 

@@ -37,6 +37,7 @@ internal static class Schedule
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
         FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
         FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails, FaultKind.KilledInFlushBesidePowerLoss,
+        FaultKind.KilledInFlushOfPromotion,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -68,7 +69,7 @@ internal static class Schedule
     public static bool IsRevert(Fault fault) =>
         fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
             or FaultKind.RecordRestoredInSwitchover or FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails
-            or FaultKind.KilledInFlushBesidePowerLoss
+            or FaultKind.KilledInFlushBesidePowerLoss or FaultKind.KilledInFlushOfPromotion
         || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -153,6 +154,7 @@ internal static class Schedule
         Add("kills in a failing flush", lostCaches, FaultKind.KilledInFailingFlush, length, (0, 6), onAnyNode: true);
         Add("flushes of other volumes", lostCaches, FaultKind.FlushOfOtherVolumeFails, length, (0, 0), onAnyNode: true);
         Add("kills beside a power loss", lostCaches, FaultKind.KilledInFlushBesidePowerLoss, length, (21, 30));
+        Add("kills in a promotion's flush", lostCaches, FaultKind.KilledInFlushOfPromotion, length, (0, 1));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -206,12 +206,15 @@ public sealed class FailoverTests
     }
 
     [Theory]
-    [InlineData(FailoverMode.Automatic)]
-    [InlineData(FailoverMode.Manual)]
-    public void A_copy_that_lost_power_is_promoted_only_if_the_complete_copy_stays_away(FailoverMode policy)
+    [InlineData(FailoverMode.Automatic, true)]
+    [InlineData(FailoverMode.Manual, true)]
+    [InlineData(FailoverMode.Automatic, false)]
+    public void A_copy_that_lost_power_or_died_in_a_flush_is_promoted_only_if_the_complete_copy_stays_away(
+        FailoverMode policy, bool hasLostPower)
     {
         VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
-        ObservedReplica rebooted = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
+        ObservedReplica rebooted =
+            Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = hasLostPower, HasInterruptedFlush = !hasLostPower };
         IReadOnlyList<VolumeAction> Actions(ObservedReplica former) => Given.Plan(record, former, rebooted, Given.Spec(policy)).Actions;
 
         Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1]
