@@ -72,7 +72,7 @@ public static class FailureDetector
             ? new(PrimaryHealth.Faulted, default, $"the record was edited: {primary.Node} is a secondary of term {record.Term}")
         : primary is { Answers: true, Term: > 0 } && primary.Term < record.Term && secondary?.IsPrimaryOf(record.Term) == true
             ? new(PrimaryHealth.Faulted, default, $"the copy of term {record.Term} is on {secondary.Node}. Were the disks swapped?")
-        : secondary is null or { MayMissWrites: true } || !CanTakeOver(input, record, secondary) ? null
+        : secondary is not { RiskOfLoss: 0 } || !CanTakeOver(input, record, secondary) ? null
         : input.Stalls.PrimaryHeld >= HeldTimeout && primary.State != ReplicaState.Faulted
             ? new(PrimaryHealth.Faulted, default, $"{primary.Node} holds all I/O. It may have no access to the record")
         : (input.IsRecordConfirmed || secondary.Connected) && IsCutOff(input) && WaitingNode(input, record) is { } waiting

@@ -92,8 +92,8 @@ public static class VolumePlanner
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
 
         // The former primary is recorded as Stale only because it is newer than the checkpoint. It has every acknowledged write.
-        bool hasBetterCopy = hasLostCheckpoint && primary.MayMissWrites && primary.IsSecondaryOf(record.Term - 1)
-            && secondary is { Answers: true, Role: Role.Primary, MayMissWrites: false, PoolFailingFor: null }
+        bool hasBetterCopy = hasLostCheckpoint && primary.RiskOfLoss > 0 && primary.IsSecondaryOf(record.Term - 1)
+            && secondary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
             && secondary.Term == primary.Term && secondary.State is not (ReplicaState.Faulted or ReplicaState.Absent);
 
         // Without a better copy, the request means this one. Under the next term it is promoted like after any request.
@@ -116,7 +116,7 @@ public static class VolumePlanner
                 $"{primary.Node} {(hasOldCheckpoint ? "has received writes long after" : "no longer holds")} its last checkpoint. "
                 + $"`{input.FailoverCommand} --recovery-point LatestWrite` "
                 + (hasBetterCopy ? $"returns to {secondary!.Node}, which has every acknowledged write"
-                    : primary.MayMissWrites ? $"serves its disk, which may lack unflushed writes. First bring {record.Secondary} back"
+                    : primary.RiskOfLoss > 0 ? $"serves its disk, which may lack unflushed writes. First bring {record.Secondary} back"
                     : "serves its current disk"),
                 IdleRecheck),
             VolumeState.Promoting when primary.IsFollowed => Act(

@@ -208,6 +208,9 @@ internal enum FaultKind
 
     /// <summary>As <see cref="KilledInFailingFlush"/>, on the candidate of a requested failover that the record already names.</summary>
     KilledInFlushOfPromotion,
+
+    /// <summary>As <see cref="KilledInFailingFlush"/>, on a secondary whose primary cannot reach the arbiter.</summary>
+    KilledInFlushBesideHeldPrimary,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

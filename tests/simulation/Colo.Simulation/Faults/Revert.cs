@@ -73,6 +73,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails => LoseDiskCacheAsync(),
             FaultKind.KilledInFlushBesidePowerLoss => KillBesidePowerLossAsync(),
             FaultKind.KilledInFlushOfPromotion => KillInPromotionAsync(),
+            FaultKind.KilledInFlushBesideHeldPrimary => KillBesideHeldPrimaryAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -460,6 +461,28 @@ internal sealed class Revert(SimWorld world, Fault fault)
         {
             world.Violated(new("3 failover gives every acknowledged write", $"{candidate.Node} died in a flush, but was promoted"));
         }
+    }
+
+    private async Task KillBesideHeldPrimaryAsync()
+    {
+        (Machine primary, Machine secondary) = (Primary, Secondary);
+        world.Network.Cut(primary.Node, SimArbiter.Node);
+        world.Guests.Single(g => g.Node == primary.Node).WriteBurst();
+        if (await UntilAsync(() => IsInSync && Primary == primary && secondary.Medium!.DirtySectors().Length > 0, StepPollPause))
+        {
+            world.Coverage.Count($"fault:{fault.Kind}");
+            power.Kill(secondary);
+            secondary.Medium!.InterruptFailingFlush();
+            power.StartAgent(secondary);
+            await process.Time.DelayAsync(fault.Lasts);
+            if (Primary == secondary)
+            {
+                world.Violated(new("3 failover gives every acknowledged write", $"{secondary.Node} died in a flush, but took over"));
+            }
+        }
+
+        world.Network.Heal(primary.Node, SimArbiter.Node);
+        await UntilAsync(() => IsInSync);
     }
 
     private async Task ForceToHalfCopiedAsync()

@@ -37,7 +37,7 @@ internal static class Schedule
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
         FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
         FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails, FaultKind.KilledInFlushBesidePowerLoss,
-        FaultKind.KilledInFlushOfPromotion,
+        FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -69,7 +69,7 @@ internal static class Schedule
     public static bool IsRevert(Fault fault) =>
         fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
             or FaultKind.RecordRestoredInSwitchover or FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails
-            or FaultKind.KilledInFlushBesidePowerLoss or FaultKind.KilledInFlushOfPromotion
+            or FaultKind.KilledInFlushBesidePowerLoss or FaultKind.KilledInFlushOfPromotion or FaultKind.KilledInFlushBesideHeldPrimary
         || NodeReverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
@@ -155,6 +155,7 @@ internal static class Schedule
         Add("flushes of other volumes", lostCaches, FaultKind.FlushOfOtherVolumeFails, length, (0, 0), onAnyNode: true);
         Add("kills beside a power loss", lostCaches, FaultKind.KilledInFlushBesidePowerLoss, length, (21, 30));
         Add("kills in a promotion's flush", lostCaches, FaultKind.KilledInFlushOfPromotion, length, (0, 1));
+        Add("kills beside a held primary", lostCaches, FaultKind.KilledInFlushBesideHeldPrimary, length, (35, 40));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

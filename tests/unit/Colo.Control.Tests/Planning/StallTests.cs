@@ -69,11 +69,13 @@ public sealed class StallTests
         Given.Plan(Record, Given.Silent("node-a", 600), Given.Secondary() with { AnswersFor = TimeSpan.FromSeconds(1) })
             .State.ShouldBe(VolumeState.PrimarySuspect);
 
-    [Fact]
-    public void A_secondary_that_lost_power_does_not_replace_a_complete_primary_that_only_waits()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_secondary_that_lost_power_or_died_in_a_flush_does_not_replace_a_complete_primary_that_only_waits(bool hasLostPower)
     {
-        VolumeInput input = Given.Input(
-            Record, Given.Primary() with { Suspended = true, Connected = false }, Given.Secondary() with { MayMissWrites = true });
+        ObservedReplica secondary = Given.Secondary() with { MayMissWrites = hasLostPower, HasInterruptedFlush = !hasLostPower };
+        VolumeInput input = Given.Input(Record, Given.Primary() with { Suspended = true, Connected = false }, secondary);
 
         VolumePlanner.Plan(input with { Stalls = new() { PrimaryHeld = Long } }).Actions.ShouldBeEmpty();
     }
