@@ -61,8 +61,8 @@ public static class VolumePlanner
         return nodes.Length == 0 || plan.Consent is not null ? plan : plan with
         {
             Consent = consent,
-            Message = $"{plan.Message}. {string.Join(", ", nodes)} is not in the record but reports a newer copy, which is ignored. "
-                + ReportTrust.Advice(input, consent)
+            Message = $"{plan.Message}. {string.Join(", ", nodes)} is not in the record but reports a copy that may be newer. "
+                + "It is ignored. " + ReportTrust.Advice(input, consent)
                 + (newer.Any(n => ReportTrust.Contradicts(n, input.KnownRecord!)) ? "" : ". The copy is then set aside"),
         };
     }
