@@ -57,6 +57,12 @@ public static class FailureDetector
             return null;
         }
 
+        // The check has flushed the candidate, and only a primary that still served has written since. One that failed may be worse.
+        if (!primary.MayMissWrites && input.Intent.Failover?.OfTerm != record.Term - 1)
+        {
+            return null;
+        }
+
         string reason = $"{primary.Node} may have lost writes before its promotion";
         return former is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Faulted or ReplicaState.Absent) }
                 ? new(PrimaryHealth.Incomplete, default, reason)

@@ -215,12 +215,24 @@ public sealed class FailoverTests
         VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
         ObservedReplica rebooted =
             Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = hasLostPower, HasInterruptedFlush = !hasLostPower };
-        IReadOnlyList<VolumeAction> Actions(ObservedReplica former) => Given.Plan(record, former, rebooted, Given.Spec(policy)).Actions;
+        VolumeIntent intent = new() { Failover = hasLostPower ? null : new FailoverRequest(7) };
+        IReadOnlyList<VolumeAction> Actions(ObservedReplica former) =>
+            Given.Plan(record, former, rebooted, Given.Spec(policy), intent).Actions;
 
         Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1]
             .ShouldBe(new VolumeAction.PreparePrimary("node-a", 9, MustExist: true));
         Actions(Given.Silent("node-a", 29)).ShouldBeEmpty();
         Actions(Given.Silent("node-a", 30))[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
+    }
+
+    [Fact]
+    public void An_automatic_failover_does_not_return_to_the_failed_primary_because_the_candidate_died_in_a_flush()
+    {
+        VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
+        ObservedReplica candidate = Given.Secondary(stage: ReplicaState.Prepared) with { HasInterruptedFlush = true };
+
+        Given.Plan(record, Given.Primary() with { State = ReplicaState.Fenced }, candidate)
+            .Actions[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
     }
 
     [Theory]
