@@ -175,7 +175,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         await Cluster.AddNodeAsync("a");
         await HostNodesAsync("b");
-        string[] election = ["--leader-elect=true", "--leader-lease=30s"];
+        string[] election = ["--leader-elect=true", LeaderLease];
         (string firstIdentity, string secondIdentity) = ($"first@{Cluster.Node("a")}", $"second@{Cluster.Node("b")}");
         OperatorProcess first = StartOperator([.. election, $"--identity={firstIdentity}"]);
         await ProtectedVolumeAsync();
@@ -201,7 +201,7 @@ public sealed class DeathTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     private OperatorProcess StartCandidate(string identity) =>
-        StartOperator("--leader-elect=true", "--leader-lease=12s", $"--identity={identity}");
+        StartOperator("--leader-elect=true", LeaderLease, $"--identity={identity}");
 
     private Func<Task<bool>> PhaseIs(string phase) => async () => await Cluster.StatusAsync("v", "phase") == phase;
 

@@ -8,6 +8,12 @@ namespace Colo.Operator.Tests.Kit;
 /// <summary>A two-node cluster for one test. Prints the process logs if the test fails.</summary>
 public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
 {
+    /// <summary>
+    /// A leader exits if it has not renewed within two thirds of this. On a busy machine, the first request of a new operator alone can
+    /// take over 5 seconds. A standby must still take over within the timeout of a test.
+    /// </summary>
+    protected const string LeaderLease = "--leader-lease=30s";
+
     private readonly List<OperatorProcess> operators = [];
     private readonly List<MortalOperator> hostedOperators = [];
     private readonly ConcurrentQueue<string> hostedLog = new();
