@@ -105,9 +105,7 @@ public class FailedFlushTests
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
         (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
 
-        // A real flush that waits for the kill could count as slow, which has its own marker.
-        await pair.B.KillAsync();
-        await File.WriteAllBytesAsync(Path.Combine(pair.B.BufferDirectory, pair.B.Node, uid, "flush.slow.running"), []);
+        await KillInFlushAsync(pair.B, uid);
         await ZeroFirstBlockAsync(pair.B.DiskPath(uid));
         (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
 
@@ -124,8 +122,7 @@ public class FailedFlushTests
         string uid = await pair.CreateAsync("doubt");
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
         (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
-        await pair.A.KillAsync();
-        await File.WriteAllBytesAsync(Path.Combine(pair.A.BufferDirectory, pair.A.Node, uid, "flush.slow.running"), []);
+        await KillInFlushAsync(pair.A, uid);
         await pair.B.KillAsync();
 
         await pair.A.StartAsync();
@@ -142,8 +139,7 @@ public class FailedFlushTests
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
         string uid = await pair.CreateAsync("candidate");
         long term = pair.RecordTakeover(uid, SecondaryState.InSync);
-        await pair.B.KillAsync();
-        await File.WriteAllBytesAsync(Path.Combine(pair.B.BufferDirectory, pair.B.Node, uid, "flush.slow.running"), []);
+        await KillInFlushAsync(pair.B, uid);
         await pair.B.StartAsync();
         StopRequest promote = new() { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite };
 
@@ -331,6 +327,13 @@ public class FailedFlushTests
         await heal();
         (await pair.A.StatusAsync(uid)).Fault.ShouldContain("disk.raw: a flush failed");
         await ZeroFirstBlockAsync(pair.A.DiskPath(uid));
+    }
+
+    /// <summary>Writes the marker of a running flush. A real flush that waits for the kill could count as slow instead.</summary>
+    private static async Task KillInFlushAsync(AgentUnderTest agent, string uid)
+    {
+        await agent.KillAsync();
+        await File.WriteAllBytesAsync(Path.Combine(agent.BufferDirectory, agent.Node, uid, "flush.slow.running"), []);
     }
 
     private static async Task ZeroFirstBlockAsync(string disk) =>
