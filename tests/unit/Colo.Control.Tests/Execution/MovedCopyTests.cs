@@ -182,7 +182,8 @@ public sealed class MovedCopyTests
         await volume[newer].StartAsync();
 
         await volume.UntilAsync(
-            r => r.Status.Message.Contains($"{newer} is not in the record but reports a copy", StringComparison.Ordinal),
+            r => r.Status.Message.Contains(
+                $"{newer} is not in the record but reports a copy that may be newer", StringComparison.Ordinal),
             "the status names the copy");
     }
 
