@@ -25,6 +25,13 @@ internal static class Schedule
         FaultKind.SecondaryRevertedCold, FaultKind.SecondaryRevertedIntoResync, FaultKind.RevertedToEarlySnapshot,
     ];
 
+    private static readonly FaultKind[] Reverts =
+    [
+        .. NodeReverts, FaultKind.RecordRestoredBeforeMove, FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped,
+        FaultKind.RecordRestoredInSwitchover, FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
+        FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
+    ];
+
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
     private static readonly FaultKind[] Separate =
     [
@@ -34,10 +41,7 @@ internal static class Schedule
         FaultKind.MapFailsAtStop, FaultKind.DiskFailsDuringResync, FaultKind.RecopyInterrupted, FaultKind.RecordEdited,
         FaultKind.ResyncOutlastsLog, FaultKind.LineageFails, FaultKind.BuffersScarce, FaultKind.EpochRecordFails, FaultKind.GrowthAsked,
         FaultKind.MapWritebackFails, FaultKind.ClosedDuringAttach, FaultKind.RebuiltDuringAttach, FaultKind.PoolDetached,
-        FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. NodeReverts, FaultKind.RecordRestoredBeforeMove,
-        FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped, FaultKind.RecordRestoredInSwitchover,
-        FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails, FaultKind.KilledInFlushBesidePowerLoss,
-        FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
+        FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. Reverts,
     ];
 
     private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
@@ -66,11 +70,7 @@ internal static class Schedule
     ];
 
     /// <summary>True if <see cref="Revert"/> applies the fault, and not <see cref="Injector"/>.</summary>
-    public static bool IsRevert(Fault fault) =>
-        fault.Kind is FaultKind.RecordRestoredBeforeMove or FaultKind.ForcedToHalfCopiedDisk or FaultKind.CheckpointsStopped
-            or FaultKind.RecordRestoredInSwitchover or FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails
-            or FaultKind.KilledInFlushBesidePowerLoss or FaultKind.KilledInFlushOfPromotion or FaultKind.KilledInFlushBesideHeldPrimary
-        || NodeReverts.Contains(fault.Kind);
+    public static bool IsRevert(Fault fault) => Reverts.Contains(fault.Kind);
 
     public static IReadOnlyList<Fault> Of(long seed, TimeSpan length)
     {
