@@ -20,9 +20,10 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
 {
     private const string FileName = ".probe";
 
-    /// <summary>A disk that resets leaves one such file each time. Beyond this number, the oldest is deleted.</summary>
+    /// <summary>Limits the failed probe files that are kept, because every reset of the disk can add one.</summary>
     private const int MaxBadFiles = 16;
 
+    /// <summary>More than the content of a probe file.</summary>
     private const int ReserveBytes = 128;
 
     private static readonly ConcurrentDictionary<string, Lock> Replacing = new(StringComparer.Ordinal);
@@ -94,16 +95,16 @@ public sealed class PoolProbe(AgentOptions options, ILogger<PoolProbe> log) : Ba
     internal static void Write(string directory)
     {
         string path = Path.Combine(directory, FileName);
-        string? before = TryRead(path);
+        string? oldContent = TryRead(path);
         string former = LastOfFormerBoot(directory)?.ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture) ?? "";
         byte[] content = Encoding.ASCII.GetBytes($"{BootId.Current} {former,20} {Stopwatch.GetTimestamp(),20}\n");
 
         // A write of a part of an unreadable block would fail too.
-        if (before is null || !TryOverwrite(path, content))
+        if (oldContent is null || !TryOverwrite(path, content))
         {
             Replace(path, content);
         }
-        else if (!before.StartsWith(BootId.Current, StringComparison.Ordinal))
+        else if (!oldContent.StartsWith(BootId.Current, StringComparison.Ordinal))
         {
             // Once per boot, because each attempt may meet a bad block.
             WholeFile.FillReserve(NextPath(path), ReserveBytes);

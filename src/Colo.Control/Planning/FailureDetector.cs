@@ -57,7 +57,8 @@ public static class FailureDetector
             return null;
         }
 
-        // The check has flushed the candidate, and only a primary that still served has written since. One that failed may be worse.
+        // The check before the failover flushed the candidate, so an interrupted flush risks only later writes. Those are likely only
+        // after a requested failover. After an automatic one, the former primary has failed and may be the worse copy.
         if (!primary.MayMissWrites && input.Intent.Failover?.OfTerm != record.Term - 1)
         {
             return null;

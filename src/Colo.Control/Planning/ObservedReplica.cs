@@ -89,7 +89,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <summary>Its agent died in a flush, which has probably succeeded. A primary is Faulted only for that reason.</summary>
+    /// <summary>Its agent died in a flush, which has probably succeeded. A primary reports this only as its sole fault.</summary>
     public bool HasInterruptedFlush { get; init; }
 
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>

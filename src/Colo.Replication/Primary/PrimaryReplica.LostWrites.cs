@@ -32,7 +32,7 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk may have lost writes before it was opened, and the secondary has them.</summary>
     private bool IsRecovering => lineage?.Record is { MayMissWrites: true } or { HasInterruptedFlush: true };
 
-    /// <summary>Unlike <see cref="MayMissWrites"/>, this is false after an interrupted flush, which has usually succeeded.</summary>
+    /// <summary>The disk lost power or failed a flush. An interrupted flush does not count, because it has usually succeeded.</summary>
     private bool HasLostCache => lineage is { Record.MayMissWrites: true } || HasFailedFlush;
 
     /// <summary>Only the secondary can tell a reboot or a power loss from a revert to a snapshot.</summary>

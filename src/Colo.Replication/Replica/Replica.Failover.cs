@@ -89,12 +89,13 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
         }
 
-        // The caller may not have seen the restart yet. This is no fault, because the copy serves if the former primary stays away.
+        // The agent has restarted since the check, and the caller may not know that yet. The refusal is temporary, so it sets no fault.
         if (lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && before.ForcedTerm != term
             && record!.SecondaryState == SecondaryState.InSync && IsWithinTakeoverTimeout)
         {
             throw new VolumeFaultException(
-                VolumeFaultKind.Precondition, "the agent died in a flush that may have failed, so the former primary should take over");
+                VolumeFaultKind.Precondition,
+                "the agent died in a flush that may have failed. This copy can be promoted after the takeover timeout");
         }
 
         Follower? follower = await AwaitFollowerAsync(record!);
