@@ -63,8 +63,8 @@ public static class FailoverPolicy
 
         if (request.ForceUid is null)
         {
-            return WorseCopyRefusal(primary, survivor) is { } worse
-                ? Refuse(worse, point)
+            return WorseCopyRefusal(primary, survivor) is { } worse ? Refuse(worse, point)
+                : InterruptedFlushDelay(record, primary, survivor) is { } delay ? new(FailoverVerdict.Wait, delay, point)
                 : Eligible(record, survivor, point, complete, command);
         }
 
@@ -110,6 +110,17 @@ public static class FailoverPolicy
         survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
         && (primary.Serves || primary.HasInterruptedFlush || primary.IsClosing)
             ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
+            : null;
+
+    /// <summary>
+    /// Returns a reason to wait if the survivor died in a flush, and the primary may return with every write. A copy that lost power waits
+    /// by itself. This one does not, because it must replace a worse primary at once.
+    /// </summary>
+    internal static string? InterruptedFlushDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
+        record.SecondaryState == SecondaryState.InSync && survivor is { HasInterruptedFlush: true, MayMissWrites: false }
+        && primary.AwayFor < FailureDetector.CompleteCopyTimeout
+            ? $"{survivor.Node} died in a flush and may lack writes. It waits up to "
+                + $"{FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
             : null;
 
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>

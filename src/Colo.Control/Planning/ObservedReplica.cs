@@ -86,14 +86,17 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Primary: either copy came back from a power loss, and no verify has completed since.</summary>
     public bool VerifyWanted { get; init; }
 
-    /// <summary>Secondary: it lost power or failed a flush since it was last attached.</summary>
+    /// <summary>Secondary or former primary: it lost power or failed a flush since it was last attached.</summary>
     public bool MayMissWrites { get; init; }
 
-    /// <summary>Its agent died in a flush, which has probably succeeded. A primary reports this only as its sole fault.</summary>
+    /// <summary>Its agent died in a flush, which has probably succeeded. A faulted primary has no other fault.</summary>
     public bool HasInterruptedFlush { get; init; }
 
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
     public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
+
+    /// <summary>How long the agent, its pool or its replica has been away. Null if all of them are there.</summary>
+    public TimeSpan? AwayFor => !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? MissingFor : null);
 
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }

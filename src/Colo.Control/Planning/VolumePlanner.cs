@@ -92,7 +92,7 @@ public static class VolumePlanner
             && PromotionPoint(input, primary) == RecoveryPoint.LastCheckpoint;
 
         // The former primary is recorded as Stale only because it is newer than the checkpoint. It has every acknowledged write.
-        bool hasBetterCopy = hasLostCheckpoint && primary.RiskOfLoss > 0 && primary.IsSecondaryOf(record.Term - 1)
+        bool hasBetterCopy = hasLostCheckpoint && primary.RiskOfLoss > secondary?.RiskOfLoss && primary.IsSecondaryOf(record.Term - 1)
             && secondary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
             && secondary.Term == primary.Term && secondary.State is not (ReplicaState.Faulted or ReplicaState.Absent);
 
@@ -364,6 +364,7 @@ public static class VolumePlanner
         }
 
         return FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary)
+            ?? FailoverPolicy.InterruptedFlushDelay(record, primary, diagnosis.Secondary)
             ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 
