@@ -45,28 +45,26 @@ public static class FailureDetector
     /// <summary>A copy that may lack unflushed writes is promoted only after the complete copy has been unreachable this long.</summary>
     public static readonly TimeSpan CompleteCopyTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>Finds a recorded primary that is not promoted yet and may lack writes that the former primary has.</summary>
+    /// <summary>
+    /// Finds a recorded primary that is not promoted yet and may lack writes that the former primary has. At equal risk it stays the
+    /// primary, because the check before the failover has flushed it.
+    /// </summary>
     internal static PrimaryVerdict? EvaluatePromotion(
         VolumeRecord record, ObservedReplica primary, ObservedReplica? former, VolumeInput input)
     {
         // A faulted copy cannot be promoted. It follows the rules for faults, which also reopen both copies if both lost power.
         if (primary is not { Answers: true, Role: Role.Secondary, State: not ReplicaState.Faulted }
-            || former is null || former.RiskOfLoss >= primary.RiskOfLoss || former.IsSecondaryOf(record.Term)
+            || former is null || former.RiskOfLoss >= primary.RiskOfLoss
             || record.SecondaryState != SecondaryState.InSync || input.Intent.Failover is { AcceptDataLoss: true })
         {
             return null;
         }
 
-        // The check before the failover flushed the candidate, so an interrupted flush risks only later writes. Those are likely only
-        // after a requested failover. After an automatic one, the former primary has failed and may be the worse copy.
-        if (!primary.MayMissWrites && input.Intent.Failover?.OfTerm != record.Term - 1)
-        {
-            return null;
-        }
-
         string reason = $"{primary.Node} may have lost writes before its promotion";
-        return former is { Answers: true, PoolFailingFor: null, State: not (ReplicaState.Faulted or ReplicaState.Absent) }
-                ? new(PrimaryHealth.Incomplete, default, reason)
+
+        // A secondary of this term may have been attached to it, before it was reverted. That is an ordinary failover.
+        return former is { Answers: true, PoolFailingFor: null, State: not ReplicaState.Faulted }
+                ? new(former.IsSecondaryOf(record.Term) ? PrimaryHealth.Faulted : PrimaryHealth.Incomplete, default, reason)
             : !former.Answers && former.SilentFor < CompleteCopyTimeout
                 ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - former.SilentFor, $"{reason}, and waits for {former.Node}")
             : null;

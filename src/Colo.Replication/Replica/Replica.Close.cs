@@ -89,7 +89,7 @@ public sealed partial class Replica
 
         lostWrites |= LostFlush is not null;
         hasUnreportedLoss = closed?.Replica.HasUnreportedLoss ?? hasUnreportedLoss;
-        bool mayMissWrites = lostWrites || lineage is { Record.MayMissWrites: true } || closed is { HasAllContent: false };
+        bool mayMissWrites = lostWrites || lineage is { Record.MayBeIncomplete: true } || closed is { HasAllContent: false };
         long? sequence = secondary?.Replica.CheckpointSequence;
         CheckpointAge? age = secondary?.CheckpointAge;
         (primary, secondary, selfCheckFailure) = (null, null, null);

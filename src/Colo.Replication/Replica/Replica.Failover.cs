@@ -77,11 +77,9 @@ public sealed partial class Replica
         await GrowForPromotionAsync(record);
         spec = spec with { SizeBytes = SizeBytes };
 
-        // The node may have lost power since it was checked. As in the check, a user may have accepted any loss.
-        string? loss = before.ForcedTerm == term ? null
-            : MayMissWrites && record!.SecondaryState == SecondaryState.InSync ? PrimaryReplica.MissesWrites
-            : OlderCopyRefusal(record!);
-        if ((loss ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
+        // The node may have been reverted since it was checked. As in the check, a user may have accepted any loss.
+        bool isForced = before.ForcedTerm == term;
+        if (((isForced ? null : OlderCopyRefusal(record!)) ?? secondary!.PromotionRefusal(spec.RecoveryPoint)) is { } refusal)
         {
             // The record names this copy, but it cannot serve. The fault lets the other copy take over again. This one stays open and can
             // still be resynced.
@@ -89,13 +87,10 @@ public sealed partial class Replica
             throw new VolumeFaultException(VolumeFaultKind.Precondition, refusal);
         }
 
-        // The agent has restarted since the check, and the caller may not know that yet. The refusal is temporary, so it sets no fault.
-        if (lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && before.ForcedTerm != term
-            && record!.SecondaryState == SecondaryState.InSync && IsWithinTakeoverTimeout)
+        // This sets no fault, because the former primary may be the worse copy. The control plane compares the two.
+        if (!isForced && record!.SecondaryState == SecondaryState.InSync && LossSinceCheck(term) is { } loss)
         {
-            throw new VolumeFaultException(
-                VolumeFaultKind.Precondition,
-                "the agent died in a flush that may have failed. This copy can be promoted after the takeover timeout");
+            throw new VolumeFaultException(VolumeFaultKind.Precondition, $"{loss}. This copy can be promoted after the takeover timeout");
         }
 
         Follower? follower = await AwaitFollowerAsync(record!);
@@ -164,12 +159,20 @@ public sealed partial class Replica
             : replaced is not null || metadata.Known is { Released: true, Spec.Role: Role.Primary } ? null
             : "the replica is closed");
 
+    /// <summary>Returns why this copy may have lost writes since its check, or null. The caller may not know of the restart yet.</summary>
+    private string? LossSinceCheck(long term) =>
+        MayMissWrites ? PrimaryReplica.MissesWrites
+        : lineage!.Record.HasInterruptedFlush && Volatile.Read(ref checkedTerm) != term && IsWithinTakeoverTimeout
+            ? "the agent died in a flush that may have failed"
+        : null;
+
     private Task CheckBuffersAsync(RecoveryPoint point) =>
         point == RecoveryPoint.LastCheckpoint && secondary is { } role ? role.Replica.CheckBuffersAsync() : Task.CompletedTask;
 
     private bool MayMissWrites =>
         !IsOpen ? metadata.Known is { MayMissWrites: true }
-        : lineage is { Record.MayMissWrites: true } && (secondary is null || IsWithinTakeoverTimeout);
+        : primary is { Replica.HasAllContent: false }
+            || (lineage is { Record.MayBeIncomplete: true } && (secondary is null || IsWithinTakeoverTimeout));
 
     private bool IsWithinTakeoverTimeout => environment.Time.GetElapsedTime(openedAt) < environment.Limits.TakeoverTimeout;
 

@@ -58,6 +58,12 @@ public sealed partial class Replica
             status.InterruptedFlush = failoverReason == PrimaryReplica.InterruptedFlush;
         }
 
+        if (status.State is ReplicaState.Fenced or ReplicaState.WaitingArbiter)
+        {
+            // A former primary takes over again only if it is the better copy.
+            (status.MayMissWrites, status.InterruptedFlush) = (MayMissWrites, lineage is { Record.HasInterruptedFlush: true });
+        }
+
         DescribeContent(status);
         NoteRejection(status);
         return status.WithShortTexts();

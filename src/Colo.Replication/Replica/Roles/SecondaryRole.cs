@@ -261,7 +261,7 @@ public sealed class SecondaryRole
         };
         status.Connected = IsConnected;
         status.PrimarySilent = exports is { IsPrimarySilent: true };
-        status.MayMissWrites = lineage.Record.MayMissWrites;
+        status.MayMissWrites = lineage.Record.MayBeIncomplete;
         status.InterruptedFlush = lineage.Record.HasInterruptedFlush;
         status.HoldsOlder = replica.HoldsOlder;
         status.DroppedOlder = replica.HasDroppedOlder;

@@ -135,6 +135,28 @@ public sealed class TakeoverTests
         await Guest.ExpectAsync(volume.GuestUri(), 0x5a);
     }
 
+    [Fact]
+    public async Task A_former_primary_that_may_be_a_snapshot_waits_for_the_candidate_that_died_before_its_promotion()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts");
+        await using VolumeFixture volume = await VolumeFixture.StartAsync(canLosePower: true, arguments: ["--takeover-timeout", "5m"]);
+        await volume.UntilProtectedAsync();
+        (string former, string target) = (volume.Record.Primary, volume.Record.Secondary);
+        KillWhenRecorded(volume, target);
+        await volume[former].KillAsync();
+        await volume.UntilAsync(_ => volume.Record.Primary == target, "the record names the successor");
+
+        // The guest has not written, so the activity log is empty, as in a snapshot from an idle time.
+        await volume.LosePowerAsync(former);
+        await volume.UntilAsync(
+            r => volume.Record.Term > 2 || r.Status.Message.Contains("may lack acknowledged writes", StringComparison.Ordinal),
+            "the former primary is checked");
+        await volume[target].StartAsync();
+        await volume.UntilProtectedAsync();
+
+        (volume.Record.Primary, volume.Record.Term).ShouldBe((target, 2));
+    }
+
     private static void KillWhenRecorded(VolumeFixture volume, string target) =>
         volume.RecordChanged = async record =>
         {

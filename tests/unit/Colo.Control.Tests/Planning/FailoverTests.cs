@@ -215,24 +215,44 @@ public sealed class FailoverTests
         VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
         ObservedReplica rebooted =
             Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = hasLostPower, HasInterruptedFlush = !hasLostPower };
-        VolumeIntent intent = new() { Failover = hasLostPower ? null : new FailoverRequest(7) };
-        IReadOnlyList<VolumeAction> Actions(ObservedReplica former) =>
-            Given.Plan(record, former, rebooted, Given.Spec(policy), intent).Actions;
+        IReadOnlyList<VolumeAction> Actions(ObservedReplica former) => Given.Plan(record, former, rebooted, Given.Spec(policy)).Actions;
+        VolumeAction back = new VolumeAction.PreparePrimary("node-a", 9, MustExist: true);
 
-        Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1]
-            .ShouldBe(new VolumeAction.PreparePrimary("node-a", 9, MustExist: true));
+        Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1].ShouldBe(back);
+        Actions(new ObservedReplica("node-a", TimeSpan.Zero))[^1].ShouldBe(back, "it was released for a switchover");
         Actions(Given.Silent("node-a", 29)).ShouldBeEmpty();
         Actions(Given.Silent("node-a", 30))[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
     }
 
-    [Fact]
-    public void An_automatic_failover_does_not_return_to_the_failed_primary_because_the_candidate_died_in_a_flush()
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void A_failover_does_not_return_to_a_former_primary_that_is_no_better_than_the_candidate(
+        bool hasCandidateLostPower, bool hasFormerLostPower)
     {
         VolumeRecord record = new(Given.Uid, 8, "node-b", "node-a", SecondaryState.InSync);
-        ObservedReplica candidate = Given.Secondary(stage: ReplicaState.Prepared) with { HasInterruptedFlush = true };
+        ObservedReplica candidate =
+            Given.Secondary(stage: ReplicaState.Prepared) with { HasInterruptedFlush = true, MayMissWrites = hasCandidateLostPower };
+        ObservedReplica former =
+            Given.Primary() with { State = ReplicaState.Fenced, HasInterruptedFlush = true, MayMissWrites = hasFormerLostPower };
 
-        Given.Plan(record, Given.Primary() with { State = ReplicaState.Fenced }, candidate)
-            .Actions[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
+        Given.Plan(record, former, candidate).Actions[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_secondary_that_died_in_a_flush_waits_30_seconds_for_a_primary_that_is_away(bool isRequested)
+    {
+        ObservedReplica secondary = Given.Secondary(stage: ReplicaState.Prepared) with { HasInterruptedFlush = true };
+        VolumeIntent intent = new() { Failover = isRequested ? new FailoverRequest(7) : null };
+        VolumePlan Plan(ObservedReplica primary) => Given.Plan(Given.Record(), primary, secondary, Given.Spec(), intent);
+
+        Plan(Given.Silent("node-a", 29)).Actions.ShouldBeEmpty();
+        Plan(Given.Silent("node-a", 29)).Message.ShouldContain("node-b died in a flush");
+        Plan(Given.Primary() with { PoolFailingFor = TimeSpan.FromSeconds(29) }).State.ShouldBe(VolumeState.PrimaryLost);
+        Plan(Given.Silent("node-a", 30)).State.ShouldBe(VolumeState.TakingOver);
     }
 
     [Theory]
