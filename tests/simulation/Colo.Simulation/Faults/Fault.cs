@@ -211,6 +211,12 @@ internal enum FaultKind
 
     /// <summary>As <see cref="KilledInFailingFlush"/>, on a secondary whose primary cannot reach the arbiter.</summary>
     KilledInFlushBesideHeldPrimary,
+
+    /// <summary>As <see cref="KilledInFailingFlush"/>, on a secondary whose primary cannot reach the arbiter or the operator.</summary>
+    KilledInFlushBesideCutOffPrimary,
+
+    /// <summary>The primary is reverted or dies in a failing flush. The candidate dies just after the record has named it.</summary>
+    CandidateDiesBesideWorseCopy,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

@@ -73,7 +73,9 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.KilledInFailingFlush or FaultKind.FlushOfOtherVolumeFails => LoseDiskCacheAsync(),
             FaultKind.KilledInFlushBesidePowerLoss => KillBesidePowerLossAsync(),
             FaultKind.KilledInFlushOfPromotion => KillInPromotionAsync(),
-            FaultKind.KilledInFlushBesideHeldPrimary => KillBesideHeldPrimaryAsync(),
+            FaultKind.KilledInFlushBesideHeldPrimary => KillBesideHeldPrimaryAsync(SimArbiter.Node),
+            FaultKind.KilledInFlushBesideCutOffPrimary => KillBesideHeldPrimaryAsync(SimArbiter.Node, SimOperator.Node),
+            FaultKind.CandidateDiesBesideWorseCopy => KillCandidateBesideWorseCopyAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -463,10 +465,75 @@ internal sealed class Revert(SimWorld world, Fault fault)
         }
     }
 
-    private async Task KillBesideHeldPrimaryAsync()
+    /// <summary>The former primary is back first. The candidate returns within the takeover timeout, so it must serve.</summary>
+    private async Task KillCandidateBesideWorseCopyAsync()
+    {
+        (Machine former, Machine candidate, long term) = (Primary, Secondary, Record.Term);
+        bool isReverted = dice.Chance(0.5);
+        await (isReverted ? CoolAsync() : Task.CompletedTask);
+        Backup? files = isReverted ? former.BackUp() : null;
+        PauseGuests(false);
+        world.Guests.Single(g => g.Node == former.Node).WriteBurst();
+
+        // A younger snapshot is recognized only while the candidate's agent keeps running.
+        await process.Time.DelayAsync(isReverted ? Schedule.OldSnapshot : default);
+        world.Guests.Single(g => g.Node == former.Node).WriteBurst();
+        if (!await UntilAsync(() => IsInSync && former.Medium!.DirtySectors().Length > 0, StepPollPause) || Record.Term != term)
+        {
+            return;
+        }
+
+        if (files is null)
+        {
+            power.Kill(former);
+            former.Medium!.InterruptFailingFlush();
+        }
+        else
+        {
+            power.Off(former);
+            former.PutBack(files);
+            (former.HasLostWrites, former.IsReverted) = (true, true);
+        }
+
+        world.Intent = world.Intent with { Failover = new FailoverRequest(term, RecoveryPoint.LatestWrite) };
+        bool isHit = await UntilAsync(() => Record.Term > term, StepPollPause) && candidate.State!.Spec.Role == Role.Secondary;
+        if (isHit)
+        {
+            world.Coverage.Count($"fault:{fault.Kind}");
+            Interrupt(candidate, mayLosePower: isReverted);
+        }
+
+        power.On(former);
+        power.StartAgent(former);
+        await process.Time.DelayAsync(fault.Lasts);
+        power.On(candidate);
+        power.StartAgent(candidate);
+        await UntilAsync(() => Serving is ServeState.Degraded or ServeState.Replicating);
+        if (isHit && Primary == former)
+        {
+            world.Violated(new("3 failover gives every acknowledged write", $"{former.Node} had lost writes, but took over again"));
+        }
+
+        await UntilAsync(() => IsInSync);
+        former.IsReverted = false;
+    }
+
+    private void Interrupt(Machine machine, bool mayLosePower)
+    {
+        if (mayLosePower && dice.Chance(0.4))
+        {
+            power.Off(machine);
+            return;
+        }
+
+        power.Kill(machine);
+        machine.Medium!.HasInterruptedFlush |= dice.Chance(0.5);
+    }
+
+    private async Task KillBesideHeldPrimaryAsync(params string[] unreachable)
     {
         (Machine primary, Machine secondary) = (Primary, Secondary);
-        world.Network.Cut(primary.Node, SimArbiter.Node);
+        Array.ForEach(unreachable, node => world.Network.Cut(primary.Node, node));
         world.Guests.Single(g => g.Node == primary.Node).WriteBurst();
         if (await UntilAsync(() => IsInSync && Primary == primary && secondary.Medium!.DirtySectors().Length > 0, StepPollPause))
         {
@@ -481,7 +548,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             }
         }
 
-        world.Network.Heal(primary.Node, SimArbiter.Node);
+        Array.ForEach(unreachable, node => world.Network.Heal(primary.Node, node));
         await UntilAsync(() => IsInSync);
     }
 

@@ -30,6 +30,7 @@ internal static class Schedule
         .. NodeReverts, FaultKind.RecordRestoredBeforeMove, FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped,
         FaultKind.RecordRestoredInSwitchover, FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
         FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
+        FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -156,6 +157,8 @@ internal static class Schedule
         Add("kills beside a power loss", lostCaches, FaultKind.KilledInFlushBesidePowerLoss, length, (21, 30));
         Add("kills in a promotion's flush", lostCaches, FaultKind.KilledInFlushOfPromotion, length, (0, 1));
         Add("kills beside a held primary", lostCaches, FaultKind.KilledInFlushBesideHeldPrimary, length, (35, 40));
+        Add("kills beside a primary that is cut off", lostCaches, FaultKind.KilledInFlushBesideCutOffPrimary, length, (8, 20));
+        Add("candidates beside a worse copy", lostCaches, FaultKind.CandidateDiesBesideWorseCopy, length, (0, 15));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
