@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Colo.Blocks;
 using Colo.Linux.Devices;
 using Microsoft.Extensions.Logging;
 
@@ -26,7 +27,7 @@ internal sealed class KeeperClient
     public static async Task<KeeperClient> ConnectAsync(string path, ILogger log)
     {
         KeeperClient client = new(path, log);
-        new Thread(client.Run) { IsBackground = true, Name = "keeper" }.Start();
+        BackgroundThread.Start("keeper", client.Run);
         await client.tookOver.Task;
         return client;
     }

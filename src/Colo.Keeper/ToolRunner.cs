@@ -1,6 +1,8 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
+using Colo.Blocks;
+using Colo.Linux;
 using Colo.Linux.Devices;
 
 namespace Colo.Keeper;
@@ -38,7 +40,7 @@ internal sealed class ToolRunner(string path) : IDisposable
                 }
                 else
                 {
-                    new Thread(() => Serve(agent, request)) { IsBackground = true, Name = "tool" }.Start();
+                    BackgroundThread.Start("tool", () => Serve(agent, request));
                 }
             }
             catch (Exception e) when (e is SocketException or InvalidDataException)
@@ -91,8 +93,7 @@ internal sealed class ToolRunner(string path) : IDisposable
                 UseShellExecute = false, RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true,
             })!;
             program.StandardInput.Close();
-            Task<string> error = Task.Factory.StartNew(
-                () => ReadStart(program.StandardError), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            Task<string> error = FileThread.RunAsync(() => ReadStart(program.StandardError));
             string output = ReadStart(program.StandardOutput);
             program.WaitForExit();
             return new(ToolOutcome.Exited, (byte)program.ExitCode, output, error.Result);

@@ -1,3 +1,5 @@
+using Colo.Blocks;
+
 namespace Colo.Linux;
 
 /// <summary>
@@ -13,7 +15,20 @@ public static class FileThread
     });
 
     /// <summary>For calls that sync a file or a directory. Starting the thread takes a fraction of that time.</summary>
-    public static Task<T> RunAsync<T>(Func<T> call) => Task.Factory.StartNew(
-        call, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
-        TaskScheduler.Default);
+    public static Task<T> RunAsync<T>(Func<T> call)
+    {
+        TaskCompletionSource<T> result = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        BackgroundThread.Start("file", () =>
+        {
+            try
+            {
+                result.SetResult(call());
+            }
+            catch (Exception e)
+            {
+                result.SetException(e);
+            }
+        });
+        return result.Task;
+    }
 }

@@ -81,16 +81,18 @@ internal sealed class IoWorkers(string name, int maxThreads)
         queued++;
 
         // A thread that was woken counts as idle until it has taken its request, which counts as queued until then.
-        if (queued > idle && threads < maxThreads)
+        if (queued > idle && threads < maxThreads && StartWorker() is not null)
         {
             threads++;
-            new Thread(Work) { IsBackground = true, Name = name }.Start();
         }
         else
         {
             Monitor.Pulse(gate);
         }
     }
+
+    /// <summary>One worker is enough to empty the queue, so only the first one is worth waiting for.</summary>
+    private Thread? StartWorker() => threads == 0 ? BackgroundThread.Start(name, Work) : BackgroundThread.TryStart(name, Work);
 
     private void Work()
     {

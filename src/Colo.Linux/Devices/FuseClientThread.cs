@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using Colo.Blocks;
 using Colo.Linux.Native;
 
 namespace Colo.Linux.Devices;
@@ -21,7 +22,7 @@ public static class FuseClientThread
         ExceptionDispatchInfo? failure = null;
         lock (Turn)
         {
-            Thread thread = new(() =>
+            Thread thread = BackgroundThread.Start("fuse client", () =>
             {
                 try
                 {
@@ -32,8 +33,7 @@ public static class FuseClientThread
                 {
                     failure = ExceptionDispatchInfo.Capture(e);
                 }
-            }) { IsBackground = true, Name = "fuse client" };
-            thread.Start();
+            });
             thread.Join();
         }
 

@@ -34,7 +34,15 @@ internal sealed class ConnectionLoop : IAsyncDisposable
     public async Task<NbdExportInfo> StartAsync(CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        options.Threads.Start("nbd-client " + options.Endpoint, () => Run(cancellationToken));
+        try
+        {
+            options.Threads.Start("nbd-client " + options.Endpoint, () => Run(cancellationToken));
+        }
+        catch (IOException e)
+        {
+            throw new NbdClientException(NbdClientErrorKind.Unreachable, $"{options.Endpoint}: {e.Message}");
+        }
+
         try
         {
             return await opened.Task;

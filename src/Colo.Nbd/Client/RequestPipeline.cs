@@ -316,12 +316,7 @@ internal sealed class RequestPipeline : IBatchSink
 
     private void HandOver()
     {
-        if (remainderThread is null)
-        {
-            remainderThread = new Thread(SendRemainder) { IsBackground = true, Name = "nbd-client-send" };
-            remainderThread.Start();
-        }
-
+        remainderThread ??= BackgroundThread.Start("nbd-client-send", SendRemainder);
         remainder.Release();
     }
 

@@ -89,7 +89,7 @@ internal sealed class NbdConnection : INbdClientConnection
         {
             options.Threads.Start($"nbd-{Id}", Run);
         }
-        catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
+        catch (IOException e)
         {
             // The process has reached its thread limit.
             log.ConnectionFault(Id, Peer, e);
@@ -160,7 +160,7 @@ internal sealed class NbdConnection : INbdClientConnection
             options.Threads.Start($"nbd-{Id}-probe", () => isAlive.SetResult(TryProbeOnce()));
             return isAlive.Task;
         }
-        catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
+        catch (IOException e)
         {
             log.ConnectionFault(Id, Peer, e);
             return Task.FromResult(false);

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using Colo.Blocks;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -70,9 +71,7 @@ public sealed class NbdServer : IAsyncDisposable
         foreach ((NbdListener listener, Socket socket) in options.Listeners.Zip(listeners))
         {
             NbdServerLog.Listening(logger, socket.LocalEndPoint);
-            Thread accepting = new(() => Listen(listener, socket)) { IsBackground = true, Name = "nbd-accept" };
-            acceptThreads.Add(accepting);
-            accepting.Start();
+            acceptThreads.Add(BackgroundThread.Start("nbd-accept", () => Listen(listener, socket)));
         }
 
         return Task.CompletedTask;

@@ -355,8 +355,7 @@ internal sealed class ReplyQueue : IBatchSink, IDisposable
         {
             if (sender is null && !disposed)
             {
-                sender = new Thread(RunSender) { IsBackground = true, Name = "nbd-sender" };
-                sender.Start();
+                sender = BackgroundThread.Start("nbd-sender", RunSender);
             }
         }
 

@@ -1,3 +1,5 @@
+using Colo.Blocks;
+
 namespace Colo.Nbd.Wire;
 
 /// <summary>Starts and synchronises connection threads. The simulator overrides it to control the schedule.</summary>
@@ -5,7 +7,10 @@ internal class ConnectionThreads
 {
     public static ConnectionThreads System { get; } = new();
 
-    public virtual void Start(string name, Action run) => new Thread(() => run()) { IsBackground = true, Name = name }.Start();
+    /// <summary>Does not wait during a shortage, so that a flood of connections cannot end the process.</summary>
+    /// <exception cref="IOException">No thread can be started.</exception>
+    public virtual void Start(string name, Action run) => _ = BackgroundThread.TryStart(name, () => run())
+        ?? throw new IOException("no thread can be started. The process has reached a limit of open files, processes or memory");
 
     /// <summary>The caller holds <paramref name="gate"/> and must check its condition again afterwards.</summary>
     public virtual void Wait(object gate) => Monitor.Wait(gate);

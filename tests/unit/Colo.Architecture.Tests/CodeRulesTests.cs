@@ -6,6 +6,8 @@ namespace Colo.Architecture.Tests;
 /// <summary>Coding rules that a test can enforce.</summary>
 public sealed partial class CodeRulesTests
 {
+    private const string ThreadStarter = "src/Colo.Blocks/BackgroundThread.cs";
+
     /// <summary>A simulator drives these with its own clock.</summary>
     private static readonly string[] TimedByTheirCaller =
         ["Colo.Blocks", "Colo.Nbd", "Colo.Qcow2", "Colo.Replication", "Colo.Control/Planning"];
@@ -41,9 +43,15 @@ public sealed partial class CodeRulesTests
     public void No_file_of_a_replica_counts_as_missing_after_an_error() =>
         Lines(Folder("Colo.Agent/Volumes"), SilentExists()).ShouldBeEmpty();
 
+    /// <summary>Thread.Start throws at a limit of the process, when its caller may have queued a request already.</summary>
+    [Fact]
+    public void Only_BackgroundThread_creates_threads() =>
+        Lines(Path.Combine(Repository.Root, "src"), NewThread()).ShouldHaveSingleItem().ShouldStartWith(ThreadStarter);
+
+    /// <summary>BackgroundThread pauses only if the real system has no thread left.</summary>
     [Theory, MemberData(nameof(ProjectsWithoutAClock))]
     public void Time_comes_from_the_TimeProvider_that_was_handed_in(string project) =>
-        Lines(Folder(project), Clock()).ShouldBeEmpty();
+        Lines(Folder(project), Clock()).Where(line => !line.StartsWith(ThreadStarter, StringComparison.Ordinal)).ShouldBeEmpty();
 
     /// <summary>
     /// Colo.Nbd may time its busy polling and its requests. No other decision depends on that, and the simulator uses no sockets.
@@ -109,6 +117,9 @@ public sealed partial class CodeRulesTests
 
     [GeneratedRegex(@"\bStopwatch\b", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex Watch();
+
+    [GeneratedRegex(@"\bnew Thread\(|\bThread\?? \w+ = new\(", RegexOptions.ExplicitCapture, 1000)]
+    private static partial Regex NewThread();
 
     [GeneratedRegex(@"(Managers?|Helpers?|Utils?|Utility|Utilities)$", RegexOptions.ExplicitCapture, 1000)]
     private static partial Regex VagueName();

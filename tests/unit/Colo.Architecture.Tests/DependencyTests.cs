@@ -12,7 +12,7 @@ public sealed class DependencyTests
         ["Colo.Linux"] = ["Colo.Blocks"],
         ["Colo.Nbd"] = ["Colo.Blocks"],
         ["Colo.Fuse"] = ["Colo.Blocks", "Colo.Linux"],
-        ["Colo.Keeper"] = ["Colo.Linux"],
+        ["Colo.Keeper"] = ["Colo.Blocks", "Colo.Linux"],
         ["Colo.Qcow2"] = ["Colo.Blocks", "Colo.Linux"],
         ["Colo.Replication"] = ["Colo.Contracts", "Colo.Blocks", "Colo.Linux"],
         ["Colo.Contracts"] = ["Colo.Linux"],
