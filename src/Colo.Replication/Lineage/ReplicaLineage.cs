@@ -5,7 +5,7 @@ namespace Colo.Replication;
 /// <summary>Opened once per replica and used in either role. Every change is durable before it takes effect.</summary>
 public sealed class ReplicaLineage
 {
-    private readonly ILineageStore store;
+    private readonly WatchedLineageStore store;
     private readonly DirtyMapFile map;
     private readonly Func<GenerationId> newGeneration;
     private readonly SemaphoreSlim mutex = new(1);
@@ -14,7 +14,7 @@ public sealed class ReplicaLineage
     private GenerationId recorded;
     private bool isTracking;
 
-    private ReplicaLineage(ILineageStore store, LineageRecord record, long lengthBytes, string life, Func<GenerationId> newGeneration)
+    private ReplicaLineage(WatchedLineageStore store, LineageRecord record, long lengthBytes, string life, Func<GenerationId> newGeneration)
     {
         (this.store, this.record, this.life, this.newGeneration) = (store, record, life, newGeneration);
         LengthBytes = lengthBytes;
@@ -48,7 +48,7 @@ public sealed class ReplicaLineage
     public static async ValueTask<ReplicaLineage> OpenAsync(
         ILineageStore store, long lengthBytes, string life, Func<GenerationId>? newGeneration = null)
     {
-        ReplicaLineage lineage = new(store, await store.ReadAsync(), lengthBytes, life, newGeneration ?? GenerationId.New);
+        ReplicaLineage lineage = new(new(store), await store.ReadAsync(), lengthBytes, life, newGeneration ?? GenerationId.New);
         await lineage.Activity.LoadAsync();
         if (lineage.IsTracking)
         {
@@ -75,6 +75,9 @@ public sealed class ReplicaLineage
         await EndMapAsync();
         await Activity.ClearAsync();
     });
+
+    /// <summary>From now on, every call that syncs a lineage file is listed there while it runs.</summary>
+    internal void TrackCallsIn(PendingCalls calls) => store.Calls = calls;
 
     /// <summary>Call this before a role is opened. It is stored with the next change, which a primary makes when it opens.</summary>
     internal void NoteReboot() => record = record with { HasRebooted = true };

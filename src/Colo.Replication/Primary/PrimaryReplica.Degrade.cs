@@ -147,7 +147,10 @@ public sealed partial class PrimaryReplica
         return await records.SetStaleAsync(() => IsDiskResponsive(lost), tasks.Closing);
     }
 
-    private bool IsDiskHung => quorum.OldestLocalCall() is { } started && time.GetElapsedTime(started) >= DiskTimeout;
+    /// <summary>The lineage counts only if a failover can help. A fault would cancel an attach that is syncing a large map.</summary>
+    private bool IsDiskHung => IsOverdue(quorum.OldestLocalCall()) || (IsRecordedInSync && IsOverdue(lineageCalls.Oldest()));
+
+    private bool IsOverdue(long? call) => call is { } started && time.GetElapsedTime(started) >= DiskTimeout;
 
     /// <summary>
     /// False while the disk has not answered a call from before the loss of the secondary, or a later one for longer than

@@ -41,6 +41,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
     private readonly Quorum quorum;
+    private readonly PendingCalls lineageCalls;
     private readonly ResyncLimit resyncLimit;
     private readonly FailedResync failedResync;
     private readonly GuestConnection defaultConnection;
@@ -61,6 +62,8 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         serve = new PrimaryState(gate, outOfSync, observer);
         defaultConnection = new GuestConnection(this, serve);
         quorum = new Quorum(local, this, time);
+        lineageCalls = new PendingCalls(time);
+        lineage?.TrackCallsIn(lineageCalls);
         records = new ArbiterClient(options, arbiter, time, observer, lineage);
         (hasEarlierLoss, mayReopen) = (options.HasUnreportedLoss, options.MayReopen);
         resyncSettings = options.ResyncSettings;

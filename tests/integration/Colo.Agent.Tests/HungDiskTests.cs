@@ -39,6 +39,27 @@ public class HungDiskTests
         }
     }
 
+    [Fact]
+    public async Task A_primary_whose_activity_log_hangs_reports_a_fault()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        pair.DiskOfA!.HangAtFileNamed("lineage.map");
+        Task write = Guest.WriteAsync(pair.A.GuestUri(uid), 17, "0", "4k");
+        try
+        {
+            await Eventually.TrueAsync(
+                async () => (await pair.A.StatusAsync(uid)).Fault.Contains("does not answer", StringComparison.Ordinal),
+                "the status reports that the disk hangs");
+        }
+        finally
+        {
+            pair.DiskOfA.Heal();
+        }
+
+        await write;
+    }
+
     /// <summary>Linux reports lost data only to the waiting flush. If that process dies, the next one must assume a loss.</summary>
     [Fact]
     public async Task A_copy_counts_as_one_that_lost_writes_if_its_agent_died_during_a_long_flush()
