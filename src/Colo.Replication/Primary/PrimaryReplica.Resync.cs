@@ -79,7 +79,10 @@ public sealed partial class PrimaryReplica
 
         bool isPeerReverted = peer.Record.IsRolledBack || (peer.StoresSyncPoints && own.HasSeenNewer(link.PeerNode, peer.Record));
         IReadOnlyList<int> suspects = own.SuspectsWith(peer);
-        bool lostWrites = peer.Record.Life != own.PeerLife;
+
+        // A recopy takes the secondary's content. After an interrupted flush there, that is right only if this copy is no better.
+        bool lostWrites = peer.Record.Life != own.PeerLife
+            || (peer.Record.HasInterruptedFlush && suspects.Count > 0 && own is { MayBeIncomplete: false, HasInterruptedFlush: false });
         return found.Verdict switch
         {
             LineageVerdict.Unrelated =>

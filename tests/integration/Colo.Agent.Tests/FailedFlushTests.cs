@@ -105,7 +105,7 @@ public class FailedFlushTests
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
         (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
 
-        await KillInFlushAsync(pair.B, uid);
+        await pair.B.KillInFlushAsync(uid);
         await ZeroFirstBlockAsync(pair.B.DiskPath(uid));
         (await guest.FlushAsync().BoundedAsync()).ShouldBe(BlockStatus.Ok);
 
@@ -116,13 +116,32 @@ public class FailedFlushTests
     }
 
     [Fact]
+    public async Task A_restarted_primary_copies_nothing_from_a_secondary_that_died_in_a_flush()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync("--peer-timeout", "1m");
+        string uid = await pair.CreateAsync("both");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
+        (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+        await pair.A.KillAsync();
+        await pair.B.KillInFlushAsync(uid);
+        await ZeroFirstBlockAsync(pair.B.DiskPath(uid));
+
+        await pair.B.StartAsync();
+        await pair.A.StartAsync();
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x11, "0", "4k");
+        await StartAndAttachAsync(pair, uid, wait: true);
+        await Guest.ExpectDiskAsync(pair.B.DiskPath(uid), 0x11, "0", "4k");
+    }
+
+    [Fact]
     public async Task A_primary_that_died_in_a_flush_says_so_and_may_take_over_again_before_its_recopy()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
         string uid = await pair.CreateAsync("doubt");
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(pair.A.GuestUri(uid));
         (await guest.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
-        await KillInFlushAsync(pair.A, uid);
+        await pair.A.KillInFlushAsync(uid);
         await pair.B.KillAsync();
 
         await pair.A.StartAsync();
@@ -139,7 +158,7 @@ public class FailedFlushTests
         await using AgentPair pair = await StartOnFaultyDisksAsync("--takeover-timeout", "5m");
         string uid = await pair.CreateAsync("candidate");
         long term = pair.RecordTakeover(uid, SecondaryState.InSync);
-        await KillInFlushAsync(pair.B, uid);
+        await pair.B.KillInFlushAsync(uid);
         await pair.B.StartAsync();
         StopRequest promote = new() { Volume = Ref(uid, term), Failover = true, RecoveryPoint = RecoveryPoint.LatestWrite };
 
@@ -327,13 +346,6 @@ public class FailedFlushTests
         await heal();
         (await pair.A.StatusAsync(uid)).Fault.ShouldContain("disk.raw: a flush failed");
         await ZeroFirstBlockAsync(pair.A.DiskPath(uid));
-    }
-
-    /// <summary>Writes the marker of a running flush. A real flush that waits for the kill could count as slow instead.</summary>
-    private static async Task KillInFlushAsync(AgentUnderTest agent, string uid)
-    {
-        await agent.KillAsync();
-        await File.WriteAllBytesAsync(Path.Combine(agent.BufferDirectory, agent.Node, uid, "flush.slow.running"), []);
     }
 
     private static async Task ZeroFirstBlockAsync(string disk) =>

@@ -238,6 +238,13 @@ public sealed class AgentUnderTest : IAsyncDisposable
     public Task LoggedAsync(string text) =>
         Eventually.TrueAsync(() => Log.Contains(text, StringComparison.Ordinal), $"the log has '{text}'");
 
+    /// <summary>Writes the marker of a running flush. A real flush that waits for the kill could count as slow instead.</summary>
+    public async Task KillInFlushAsync(string uid)
+    {
+        await KillAsync();
+        await File.WriteAllBytesAsync(Path.Combine(BufferDirectory, Node, uid, "flush.slow.running"), []);
+    }
+
     public string DiskPath(string uid) => Path.Combine(PoolDirectory, uid, "disk.raw");
 
     public string GuestSocket(string uid) => Path.Combine(SocketDirectory, uid + ".sock");
