@@ -32,6 +32,20 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_primary_gets_its_lost_writes_back_from_a_rebooted_secondary_without_a_control_plane()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        (await pair!.B.TerminateAsync()).ShouldBe(0);
+        Directory.Delete(Path.Combine(pair.B.BufferDirectory, pair.B.Node, uid), recursive: true);
+
+        await pair.B.StartAsync();
+        await pair.A.StartAsync();
+
+        await Guest.ExpectAsync(pair.A.GuestUri(uid), 0x22, "0", "1M");
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
     public async Task Without_its_secondary_a_primary_reports_a_fault_and_serves_no_old_data()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();

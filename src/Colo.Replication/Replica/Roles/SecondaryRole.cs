@@ -105,6 +105,7 @@ public sealed class SecondaryRole
         try
         {
             replica = await OpenReplicaAsync(environment, metadata, files, lineage, disk, observer);
+            await ResumeAfterRebootAsync(replica, metadata.Current, lineage.Record);
             (replica.IsVmDiskReadOnly, replica.CheckpointSequence) = (spec.ReadOnlyVmDisk, metadata.Current.CheckpointSequence);
             replica.ResumeCheckpointAge(metadata.Current.CheckpointAge);
             IGuestExport secondaryVmDisk = await environment.ServeSecondaryAsync(metadata, files, replica.SecondaryVmDisk);
@@ -296,6 +297,28 @@ public sealed class SecondaryRole
         await disk.DisposeAsync();
         closing.Dispose();
         return drained && flushed;
+    }
+
+    /// <summary>
+    /// A reboot erases the epoch record. A copy that has lost nothing continues without a checkpoint. Its primary may need it to recover
+    /// lost writes, and would give it up if it waited for a control plane that is still down.
+    /// </summary>
+    private static async Task ResumeAfterRebootAsync(SecondaryReplica replica, StoredReplica state, LineageRecord content)
+    {
+        if (replica.State != ReplicationState.None || state is not { Started: true, Stopped: false }
+            || content is not { Current.IsNone: false, Target.IsNone: true, MayBeIncomplete: false })
+        {
+            return;
+        }
+
+        try
+        {
+            await replica.StartAsync(new(state.Spec.Term), filling: false);
+        }
+        catch (ReplicationException)
+        {
+            // The medium of the buffers may be full. The control plane's Start retries, and reports the error.
+        }
     }
 
     private static async Task<PrimaryStorage> ResumeAsync(
