@@ -58,7 +58,8 @@ internal static class RecordRecovery
         ObservedReplica[] replicas = Replicas(input);
         long term = replicas.Select(r => Math.Max(r.Term, r.HighestTerm)).Append(input.Record?.Term ?? 0)
             .Append(input.NewestRecord?.Term ?? 0).Max();
-        ObservedReplica[] primaries = [.. replicas.Where(r => r.IsPrimaryOf(term) && r.State != ReplicaState.Fenced)];
+        ObservedReplica[] primaries =
+            [.. replicas.Where(r => r.IsPrimaryOf(term) && (r.State != ReplicaState.Fenced || HasNoSuccessor(input, r)))];
         ObservedReplica? secondary =
             primaries is [var serving] && !IsOutdated(serving, input.KnownRecord) ? InSyncSecondaryOf(serving, replicas) : null;
         string[] silent = [.. input.Nodes.Where(n => MayHoldUnseenData(input, n)).Select(n => n.Node).Union(SilentPeers(input, primaries))];
@@ -130,6 +131,13 @@ internal static class RecordRecovery
             return Wait(input, $"{reason}. {primary.Node} is reading it, and will then report whether its secondary was in sync");
         }
 
+        if (secondary is null && UncomparedSecondary(input, primary) is { } uncompared)
+        {
+            return Wait(input,
+                $"{reason}. {primary.Node} may lack writes, and waits until {uncompared} has closed their former connection. "
+                + $"`{input.ForcedFailoverCommand}` continues without these writes");
+        }
+
         if (primary.KnownFill == FillState.Pending
             && replicas.FirstOrDefault(
                 r => r.KnownFill == FillState.Complete && ReportTrust.MayBeNamed(input, r.Node) && !Rebuild.Descends(primary, r))
@@ -150,6 +158,17 @@ internal static class RecordRecovery
     private static bool IsAboutToConfirm(VolumeInput input, ObservedReplica primary) =>
         primary.State == ReplicaState.WaitingArbiter && input.Record is { SecondaryState: SecondaryState.InSync } record
         && record.Primary == primary.Node && record.Revision >= primary.RecordRevision && input.Stalls.RecordLost < ConfirmTimeout;
+
+    /// <summary>A connected secondary reports no content. A rebuild now would call it Stale, although it may be the better copy.</summary>
+    private static string? UncomparedSecondary(VolumeInput input, ObservedReplica primary) =>
+        primary is { State: ReplicaState.WaitingArbiter, RiskOfLoss: > 0, PeerNode: { } node }
+        && input.Replica(node) is { State: ReplicaState.Running, Connected: true } peer && peer.IsSecondaryOf(primary.Term)
+            ? node
+            : null;
+
+    /// <summary>The record was lost between a failover and its promotion. No copy has the new term, so the former one continues.</summary>
+    private static bool HasNoSuccessor(VolumeInput input, ObservedReplica fenced) =>
+        input.Record is null && !input.Nodes.Any(n => MayHoldUnseenData(input, n)) && InSyncSecondaryOf(fenced, input.Nodes) is not null;
 
     private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
         Newest(replicas) is { } newest && ReportTrust.IsOfOtherRecord(newest, record) ? newest : null;
@@ -279,8 +298,8 @@ internal static class RecordRecovery
 
     /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>
     private static bool WaitsWithSameContent(ObservedReplica primary, ObservedReplica secondary) =>
-        primary is { State: ReplicaState.WaitingArbiter, Content.Length: > 0 } && secondary.Content == primary.Content
-        && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
+        primary is { State: ReplicaState.WaitingArbiter or ReplicaState.Fenced, Content.Length: > 0 }
+        && secondary.Content == primary.Content && secondary.State is ReplicaState.Prepared or ReplicaState.Running;
 
     /// <summary>Returns an empty name if it is unknown. The planner then places a new secondary.</summary>
     private static string FormerSecondary(VolumeInput input, ObservedReplica primary, IEnumerable<ObservedReplica> replicas) =>

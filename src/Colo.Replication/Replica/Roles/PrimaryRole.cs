@@ -323,6 +323,8 @@ public sealed class PrimaryRole
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, reason);
             }
 
+            // A connected secondary reports no content, which the control plane needs to rebuild a lost record.
+            await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
             await AttachAsync(await environment.ConnectAsync(peer, uid, term.Value, token), requested, isRejoin, token);
         }
         finally

@@ -273,6 +273,30 @@ public sealed class RecordRecoveryTests
         Reopens(Given.Silent("node-b", 60)).ShouldBeFalse();
     }
 
+    [Fact]
+    public void A_rebuild_for_a_primary_that_lost_power_waits_until_its_secondary_reports_its_content()
+    {
+        ObservedReplica rebooted = Primary with { State = ReplicaState.WaitingArbiter, Content = "g1", MayMissWrites = true };
+
+        Given.Plan(null, rebooted, Secondary).Actions.ShouldBeEmpty();
+        Created(Given.Plan(null, rebooted, Secondary with { Connected = false, Content = "g1" }))
+            .SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
+    public void A_fenced_primary_continues_if_the_record_was_lost_before_its_equal_secondary_was_promoted()
+    {
+        ObservedReplica fenced = Primary with { State = ReplicaState.Fenced, Content = "g1" };
+        ObservedReplica candidate = Secondary with { Connected = false, Content = "g1" };
+        VolumeInput input = Given.Input(null, fenced, candidate);
+
+        VolumeRecord rebuilt = Created(VolumePlanner.Plan(input));
+
+        (rebuilt.Primary, rebuilt.Term, rebuilt.SecondaryState).ShouldBe(("node-a", 7, SecondaryState.InSync));
+        Given.Plan(null, fenced, candidate with { Content = "g2" }).Actions.ShouldBeEmpty();
+        VolumePlanner.Plan(input with { Nodes = [.. input.Nodes, Given.Silent("node-c", 60)] }).Actions.ShouldBeEmpty();
+    }
+
     private static VolumeRecord Replaced(VolumeInput input) =>
         VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
 
