@@ -64,7 +64,7 @@ public static class FailoverPolicy
         if (request.ForceUid is null)
         {
             return WorseCopyRefusal(primary, survivor) is { } worse ? Refuse(worse, point)
-                : InterruptedFlushDelay(record, primary, survivor) is { } delay ? new(FailoverVerdict.Wait, delay, point)
+                : WorseCopyDelay(record, primary, survivor) is { } delay ? new(FailoverVerdict.Wait, delay, point)
                 : Eligible(record, survivor, point, complete, command);
         }
 
@@ -108,18 +108,18 @@ public static class FailoverPolicy
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
         survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
-        && (primary.Serves || primary.HasInterruptedFlush || primary.IsClosing)
+        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.IsClosing)
             ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
             : null;
 
     /// <summary>
-    /// Returns a reason to wait if the survivor died in a flush, and the primary may return with every write. A copy that lost power waits
-    /// by itself. This one does not, because it must replace a worse primary at once.
+    /// Returns a reason to wait if the survivor may lack writes, and the primary may return with all of them. A former primary that lost
+    /// power refuses its check instead. That reopens it as a secondary, which then waits here.
     /// </summary>
-    internal static string? InterruptedFlushDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
-        record.SecondaryState == SecondaryState.InSync && survivor is { HasInterruptedFlush: true, MayMissWrites: false }
-        && primary.AwayFor < FailureDetector.CompleteCopyTimeout
-            ? $"{survivor.Node} died in a flush and may lack writes. It waits up to "
+    internal static string? WorseCopyDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
+        record.SecondaryState == SecondaryState.InSync && primary.AwayFor < FailureDetector.CompleteCopyTimeout
+        && survivor is { RiskOfLoss: > 0 } and not { Role: Role.Primary, MayMissWrites: true }
+            ? $"{survivor.Node} {(survivor.MayMissWrites ? "lost its write cache" : "died in a flush")} and may lack writes. It waits up to "
                 + $"{FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
             : null;
 

@@ -96,7 +96,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
 
     /// <summary>How long the agent, its pool or its replica has been away. Null if all of them are there.</summary>
-    public TimeSpan? AwayFor => !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? MissingFor : null);
+    public TimeSpan? AwayFor =>
+        !Answers ? SilentFor : PoolFailingFor ?? (State == ReplicaState.Absent ? MissingFor : IsOpening ? TimeSpan.Zero : null);
 
     /// <summary>The fill state that the replica has stored. It outlives a lost record.</summary>
     public FillState Fill { get; init; }

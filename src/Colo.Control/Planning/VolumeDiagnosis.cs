@@ -93,7 +93,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, ObservedReplica Primar
             PrimaryHealth.Alive => null,
             PrimaryHealth.Incomplete => VolumeState.TakingOver,
             _ when !primary.Serves && FailoverPolicy.WorseCopyRefusal(primary, secondary) is not null => VolumeState.PrimaryLost,
-            _ when FailoverPolicy.InterruptedFlushDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
+            _ when FailoverPolicy.WorseCopyDelay(record, primary, secondary) is not null => VolumeState.PrimaryLost,
             _ => FailoverPolicy.Automatic(spec, record, secondary).Verdict == FailoverVerdict.Allowed
                 ? VolumeState.TakingOver
                 : VolumeState.PrimaryLost,

@@ -364,7 +364,7 @@ public static class VolumePlanner
         }
 
         return FailoverPolicy.WorseCopyRefusal(primary, diagnosis.Secondary)
-            ?? FailoverPolicy.InterruptedFlushDelay(record, primary, diagnosis.Secondary)
+            ?? FailoverPolicy.WorseCopyDelay(record, primary, diagnosis.Secondary)
             ?? FailoverPolicy.Automatic(input.Spec, record, diagnosis.Secondary, copy, input.FailoverCommand).Reason;
     }
 

@@ -272,6 +272,26 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_secondary_that_lost_power_long_ago_still_waits_30_seconds_for_a_primary_that_is_away()
+    {
+        ObservedReplica secondary = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
+
+        Given.Plan(Given.Record(), Given.Silent("node-a", 29), secondary).Actions.ShouldBeEmpty();
+        Given.Plan(Given.Record(), Given.Silent("node-a", 30), secondary).State.ShouldBe(VolumeState.TakingOver);
+    }
+
+    [Theory]
+    [InlineData(ReplicaState.WaitingArbiter, false)]
+    [InlineData(ReplicaState.Faulted, true)]
+    public void A_request_does_not_replace_a_starting_primary_with_a_worse_copy(ReplicaState state, bool isOpening)
+    {
+        ObservedReplica primary = Given.Primary(stage: state) with { IsOpening = isOpening };
+        ObservedReplica secondary = Given.Secondary() with { HasInterruptedFlush = true };
+
+        Given.Plan(Given.Record(), primary, secondary, intent: new() { Failover = new FailoverRequest(7) }).Actions.ShouldBeEmpty();
+    }
+
+    [Fact]
     public void A_user_may_fail_over_to_an_in_sync_secondary_under_a_manual_policy()
     {
         VolumeIntent asked = new() { Failover = new FailoverRequest(7, RecoveryPoint.LastCheckpoint) };
