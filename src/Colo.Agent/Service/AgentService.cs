@@ -52,15 +52,12 @@ public sealed class AgentService(
             context.CancellationToken));
 
     public override Task<CheckPromotionReply> CheckPromotion(
-        CheckPromotionRequest request, ServerCallContext context) => HandleAsync(context, async () =>
-    {
-        await replicas.CheckPromotionAsync(
+        CheckPromotionRequest request, ServerCallContext context) => HandleAsync(context, () =>
+        replicas.CheckPromotionAsync(
             PrepareParser.ParseRef(request.Volume),
             PrepareParser.Or(request.RecoveryPoint, RecoveryPoint.LatestWrite, "recovery_point"),
             request.AcceptDataLoss,
-            context.CancellationToken);
-        return new CheckPromotionReply();
-    });
+            context.CancellationToken));
 
     public override Task<VolumeStatus> AttachSecondary(
         AttachSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>

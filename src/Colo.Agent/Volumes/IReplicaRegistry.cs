@@ -23,7 +23,8 @@ public interface IReplicaRegistry
     Task<VolumeStatus> StopAsync(
         VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token);
 
-    Task CheckPromotionAsync(VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token);
+    Task<CheckPromotionReply> CheckPromotionAsync(
+        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token);
 
     Task<VolumeStatus> AttachSecondaryAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token);
 

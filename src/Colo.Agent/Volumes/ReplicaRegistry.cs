@@ -99,14 +99,12 @@ public sealed class ReplicaRegistry(
         VolumeRef volume, bool failover, RecoveryPoint recoveryPoint, bool waitForSecondary, CancellationToken token) =>
         ChangeAsync(volume, replica => replica.StopAsync(volume.Term, failover, recoveryPoint, waitForSecondary, token));
 
-    public Task CheckPromotionAsync(VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
-    {
-        return CallAsync(volume.Uid, RequirePoolOf(volume.Uid) ?? throw NotFound(volume.Uid), async replica =>
-        {
-            await replica.CheckPromotionAsync(volume.Term, recoveryPoint, acceptDataLoss, token);
-            return true;
-        });
-    }
+    public Task<CheckPromotionReply> CheckPromotionAsync(
+        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token) =>
+        CallAsync(
+            volume.Uid,
+            RequirePoolOf(volume.Uid) ?? throw NotFound(volume.Uid),
+            replica => replica.CheckPromotionAsync(volume.Term, recoveryPoint, acceptDataLoss, token));
 
     public Task<VolumeStatus> AttachSecondaryAsync(
         VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>

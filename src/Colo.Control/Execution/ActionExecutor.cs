@@ -264,8 +264,12 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         };
         try
         {
-            await Client(action.Node).CheckPromotionAsync(request, Options(token));
-            return ActionOutcome.Success($"{action.Node} can serve as primary");
+            CheckPromotionReply reply = await Client(action.Node).CheckPromotionAsync(request, Options(token));
+            ObservedReplica planned = seen.Replicas.First(r => r.Node == action.Node);
+            ObservedReplica now = planned with { MayMissWrites = reply.MayMissWrites, HasInterruptedFlush = reply.InterruptedFlush };
+            return now.RiskOfLoss > planned.RiskOfLoss && !action.AcceptDataLoss
+                ? ActionOutcome.Failure($"{action.Node} has restarted since its last report, and may lack writes")
+                : ActionOutcome.Success($"{action.Node} can serve as primary");
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.Unimplemented)
         {

@@ -13,7 +13,8 @@ public sealed partial class Replica
     /// Throws unless this replica could serve as primary now. Stores whether the user accepts data loss for this term. Runs without the
     /// gate, so that a call that waits for a peer cannot delay a failover.
     /// </summary>
-    public async Task CheckPromotionAsync(long term, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
+    public async Task<CheckPromotionReply> CheckPromotionAsync(
+        long term, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
     {
         if ((await metadata.GetOrLoadAsync()) is null)
         {
@@ -49,6 +50,9 @@ public sealed partial class Replica
         {
             secondary?.Replica.Follower?.Leave("a user forces a failover");
         }
+
+        VolumeStatus status = Status();
+        return new() { MayMissWrites = status.MayMissWrites, InterruptedFlush = status.InterruptedFlush };
     }
 
     /// <summary>Makes the open secondary the primary. The record must already name this node.</summary>

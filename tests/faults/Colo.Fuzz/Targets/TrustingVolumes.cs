@@ -75,10 +75,12 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
         return Answer(volume);
     }
 
-    public Task CheckPromotionAsync(VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
+    public async Task<CheckPromotionReply> CheckPromotionAsync(
+        VolumeRef volume, RecoveryPoint recoveryPoint, bool acceptDataLoss, CancellationToken token)
     {
         Require(Enum.IsDefined(recoveryPoint), $"recovery point {recoveryPoint}");
-        return Answer(volume);
+        await Answer(volume);
+        return new();
     }
 
     public Task<VolumeStatus> AttachSecondaryAsync(

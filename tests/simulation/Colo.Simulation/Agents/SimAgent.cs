@@ -137,8 +137,7 @@ internal sealed class SimAgent
                 bool created = await Volume.PrepareAsync(parser.Parse(prepare), prepare.Create, token);
                 return new PrepareReply { Status = Volume.Status(), Created = created };
             case CheckPromotionRequest check:
-                await Volume.CheckPromotionAsync(check.Volume.Term, check.RecoveryPoint, check.AcceptDataLoss, token);
-                return new CheckPromotionReply();
+                return await Volume.CheckPromotionAsync(check.Volume.Term, check.RecoveryPoint, check.AcceptDataLoss, token);
             case DeleteRequest delete:
                 parts.Machine.LastDelete = delete;
                 if (Volume.HasReplica)

@@ -2,6 +2,7 @@ using Colo.Contracts;
 using Colo.Blocks;
 using Colo.Control;
 using Colo.Nbd.Client;
+using Colo.Testing;
 
 namespace Colo.Control.Tests.Execution;
 
@@ -155,6 +156,24 @@ public sealed class TakeoverTests
         await volume.UntilProtectedAsync();
 
         (volume.Record.Primary, volume.Record.Term).ShouldBe((target, 2));
+    }
+
+    [Fact]
+    public async Task A_candidate_that_died_in_a_flush_since_its_last_report_fails_its_check()
+    {
+        await using VolumeFixture volume = await VolumeFixture.StartAsync();
+        VolumeObservation before = (await volume.UntilProtectedAsync()).Seen;
+        AgentUnderTest candidate = volume[volume.Record.Secondary];
+        await volume[volume.Record.Primary].KillAsync();
+        await candidate.KillInFlushAsync(VolumeFixture.Uid);
+        await candidate.StartAsync();
+        await volume.RestartControlPlaneAsync();
+
+        ActionOutcome check = await volume.Executor()
+            .DoAsync(new VolumeAction.CheckCandidate(candidate.Node, 2, RecoveryPoint.LatestWrite), before, CancellationToken.None);
+
+        check.Message.ShouldContain("may lack writes");
+        check.Done.ShouldBeFalse();
     }
 
     private static void KillWhenRecorded(VolumeFixture volume, string target) =>
