@@ -86,8 +86,9 @@ fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net10.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: build ## Run 1,000 fixed and 50 random seeds of the fault simulator
+simulate: build ## Run 4,000 fixed and 50 random seeds of the fault simulator
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
+	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first 50000 --seeds $$((3 * $(SEEDS)))
 	@tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net10.0/Colo.Simulation --first $$(shuf -i 1000000-2000000000 -n 1) --seeds 50
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)

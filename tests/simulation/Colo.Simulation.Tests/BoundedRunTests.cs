@@ -13,7 +13,7 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     /// <summary>Entries that the coverage table must have.</summary>
     private static readonly string[] MustBeExercised =
     [
-        .. Enum.GetNames<Faults.FaultKind>().Select(kind => $"fault:{kind}"),
+        .. Enum.GetValues<Faults.FaultKind>().Except(Faults.SingleLoss.OwnKinds).Select(kind => $"fault:{kind}"),
         .. Faults.Schedule.Triggers,
         "state:primary None->Running",
         "state:secondary None->Running", "state:secondary Running->Done", "state:secondary Running->Failover",
@@ -76,6 +76,25 @@ public sealed partial class BoundedRunTests(ITestOutputHelper output)
     [InlineData(World.Profile.FirstLockstepSeed, "case:a VM takes over across a restart of its agent")]
     public async Task More_seeds_with_fronts_keep_every_promise(int first, string exercised) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "20", "--coverage")).EnsureSuccess().ShouldContain(exercised);
+
+    [Fact, Trait("Run", "faults")]
+    public async Task No_acknowledged_write_is_lost_if_only_one_disk_loses_its_cache()
+    {
+        string coverage =
+            (await Simulator.RunAsync("--first", $"{World.Profile.FirstSingleLossSeed}", "--seeds", "300", "--coverage")).EnsureSuccess();
+
+        Faults.SingleLoss.OwnKinds.ShouldAllBe(kind => coverage.Contains($"fault:{kind}\n"));
+    }
+
+    /// <summary>Each of these seeds has found a bug.</summary>
+    [Theory, Trait("Run", "faults")]
+    [InlineData(50522)]
+    [InlineData(50672)]
+    [InlineData(51034)]
+    [InlineData(51229)]
+    [InlineData(51894)]
+    [InlineData(52322)]
+    public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     [Fact]
     public async Task The_same_seed_gives_the_same_trace_to_the_byte()

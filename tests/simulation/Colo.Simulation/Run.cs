@@ -28,19 +28,22 @@ internal sealed class Run
     private readonly SimWorld world;
     private readonly Injector injector;
     private readonly List<Revert> reverts;
+    private readonly TimeSpan faultPeriod;
 
-    private Run(SimWorld world, IReadOnlyList<Fault> faults)
+    private Run(SimWorld world, IReadOnlyList<Fault> faults, TimeSpan faultPeriod)
     {
-        this.world = world;
+        (this.world, this.faultPeriod) = (world, faultPeriod);
         injector = new(world, [.. faults.Where(f => !Schedule.IsRevert(f))]);
         reverts = [.. faults.Where(Schedule.IsRevert).Select(f => new Revert(world, f))];
     }
 
     public static async Task<RunResult> OfAsync(long seed, Mutant mutant, IReadOnlyCollection<int> without, TextWriter? live)
     {
-        IReadOnlyList<Fault> faults = [.. Schedule.Of(seed, FaultPeriod).Where(f => !without.Contains(f.Number))];
+        bool hasSingleLoss = Profile.Of(seed).HasSingleLoss;
+        IReadOnlyList<Fault> drawn = hasSingleLoss ? SingleLoss.Of(seed) : Schedule.Of(seed, FaultPeriod);
+        IReadOnlyList<Fault> faults = [.. drawn.Where(f => !without.Contains(f.Number))];
         using SimWorld world = new(seed, mutant, live);
-        Run run = new(world, faults);
+        Run run = new(world, faults, hasSingleLoss ? SingleLoss.PeriodOf(drawn) : FaultPeriod);
         string? failure = null;
         try
         {
@@ -73,12 +76,12 @@ internal sealed class Run
 
     private async Task WatchAsync(SimProcess watcher)
     {
-        await watcher.Time.DelayAsync(FaultPeriod);
+        await watcher.Time.DelayAsync(faultPeriod);
         world.Trace.Log("no more faults");
         injector.End();
         world.Users.Calm();
         world.Vms.Calm();
-        if (!await RecoverAsync(watcher, mayRefuse: true))
+        if (!await RecoverAsync(watcher, mayRefuse: !world.Profile.HasSingleLoss))
         {
             return;
         }
@@ -163,6 +166,12 @@ internal sealed class Run
         }
 
         world.Coverage.Count("end:protected");
+        if (world.Profile.HasSingleLoss && world.Machines.FirstOrDefault(m => m.Medium!.DropCache()) is { } hiding)
+        {
+            world.Violated(new("9 the replicas are equal", $"{hiding.Node} has some writes only in its page cache"));
+            return;
+        }
+
         if (IsProtected() && !world.Coverage.Counts.ContainsKey("error:1 PrimaryDisk"))
         {
             int[] one = Content.ValuesOf(world.Machine(world.Arbiter.Record!.Primary).Medium!.Content);

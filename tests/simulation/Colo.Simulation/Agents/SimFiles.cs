@@ -27,7 +27,8 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
 
     public bool HasFailedFlush => Machine.Medium is { HasFailedFlush: true };
 
-    public bool HasInterruptedFlush => Machine.Medium is { HasInterruptedFlush: true } && parts.Mutant.SeesInterruptedFlush;
+    public bool HasInterruptedFlush =>
+        Machine is { Medium.HasInterruptedFlush: true, NeverDiesInFlush: false } && parts.Mutant.SeesInterruptedFlush;
 
     public IReplicaStateFile OpenState() => new SimStateFile(parts.Process, Machine, parts.Mutant.WaitsForState);
 

@@ -25,7 +25,7 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
     /// <summary>Allows the loss of unflushed writes after a power loss. Called only when no other copy can restore them.</summary>
     public void AcceptLostWrites(Machine machine)
     {
-        if (machine.HasLostWrites)
+        if (machine.HasLostWrites && !world.Profile.HasSingleLoss)
         {
             machine.HasLostWrites = false;
             registers.LosePower();

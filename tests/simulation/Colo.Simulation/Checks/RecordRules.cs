@@ -29,7 +29,12 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             before = ofFormerTerm;
         }
 
-        ofFormerTerm = now.Term > before.Term ? before : ofFormerTerm;
+        if (now.Term > before.Term)
+        {
+            ofFormerTerm = before;
+            world.Coverage.Count(Faults.SingleLoss.TermRises);
+        }
+
         if (now.Term < before.Term)
         {
             violated(new("1 terms never go back", $"{before} became {now}"));
@@ -44,7 +49,10 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
         }
 
-        if (now.SecondaryState == SecondaryState.InSync && before.SecondaryState != SecondaryState.InSync && now.Term == before.Term)
+        // A primary that never got the answer to its Stale still holds I/O. A rebuild only returns to the record from before that.
+        bool undoesUnseenStale = replaced is null && world.Machine(now.Primary).SuspendedAt is not null;
+        if (now.SecondaryState == SecondaryState.InSync && before.SecondaryState != SecondaryState.InSync && now.Term == before.Term
+            && !undoesUnseenStale)
         {
             inSync(now);
         }

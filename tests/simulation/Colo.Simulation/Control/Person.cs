@@ -40,7 +40,7 @@ internal sealed class Person(SimWorld world)
         if (world.Operator!.Situation is VolumeState.Promoting or VolumeState.PrimaryLost
             && (world.Operator.Message.Contains("holds no checkpoint", StringComparison.Ordinal)
                 || world.Operator.Message.Contains("checkpoints had stopped", StringComparison.Ordinal)
-                || world.Operator.Message.Contains("no longer holds its last checkpoint", StringComparison.Ordinal)))
+                || world.Operator.Message.Contains("its last checkpoint", StringComparison.Ordinal)))
         {
             world.TakeLatestWrite();
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));

@@ -217,6 +217,21 @@ internal enum FaultKind
 
     /// <summary>The primary is reverted or dies in a failing flush. The candidate dies just after the record has named it.</summary>
     CandidateDiesBesideWorseCopy,
+
+    /// <summary>The primary's writes of lineage.state hang. Its other files work.</summary>
+    LineageHangs,
+
+    /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
+    CacheDiscarded,
+
+    /// <summary>As <see cref="KilledInFailingFlush"/>, but among other faults.</summary>
+    CacheDiscardedAtKill,
+
+    /// <summary>The agent dies in a flush that loses nothing.</summary>
+    KilledInFlush,
+
+    /// <summary>The node shuts down in order, and boots again.</summary>
+    Rebooted,
 }
 
 /// <summary>A fault or a user's request. It starts at a fixed time, or shortly after the n-th occurrence of an event.</summary>

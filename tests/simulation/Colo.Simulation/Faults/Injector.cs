@@ -31,6 +31,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         }
 
         world.Coverage.Counted = Happened;
+        AvoidTwoInterruptedFlushes();
     }
 
     /// <summary>Ends all faults and injects no more.</summary>
@@ -76,7 +77,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         machine.OpenDisk?.CancelFailedWriteback();
         world.Guests.Single(g => g.Node == machine.Node).IsPaused = false;
         machine.Medium?.Recover();
-        Unhang(machine);
+        machine.Disk.EndHang();
         (machine.Buffers.IsFull, machine.Buffers.RecordFails) = (false, false);
         if (machine.Process is { IsPaused: true } process)
         {
@@ -141,7 +142,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         Machine other = world.PeerOf(machine);
         world.Trace.Log($"FAULT {fault}");
         IReadOnlyList<string> during = FailoverPhases.WantedBy(world, fault, machine, other);
-        if (Begin(fault, machine, other) is { } end)
+        if (!IsUnrecoverable(fault, machine) && Begin(fault, machine, other) is { } end)
         {
             world.Coverage.Count($"fault:{fault.Kind}");
             CountInterrupted(during);
@@ -213,6 +214,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 power.Kill(machine);
                 machine.Remount(dice);
                 return () => power.StartAgent(machine);
+            case var kind when SingleLoss.OwnKinds.Contains(kind) && machine is { IsRunning: true, Medium: { } cached }:
+                return BeginCacheFault(fault, machine, cached);
             case FaultKind.PowerLostOnBoth when machine.IsUp && other.IsUp:
                 power.Off(machine);
                 power.Off(other);
@@ -324,10 +327,10 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return () => disk.Slowness = TimeSpan.Zero;
             case FaultKind.DiskHangs:
                 disk.Hangs = true;
-                return () => Unhang(machine);
+                return disk.EndHang;
             case FaultKind.OnlyDiskFileHangs:
                 (disk.Hangs, disk.ProbeResponds) = (true, true);
-                return () => Unhang(machine);
+                return disk.EndHang;
             case FaultKind.SectorsUnreadable when machine.Medium is { } medium:
                 int bad = dice.Below(medium.Sectors - 8);
                 Enumerable.Range(bad, 1 + dice.Below(8)).ToList().ForEach(medium.MakeUnreadable);
@@ -521,16 +524,5 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             world.Engine.After(fault.Lasts, () => power.On(primary));
         });
         return Nothing;
-    }
-
-    private static void Unhang(Machine machine)
-    {
-        (machine.Disk.Hangs, machine.Disk.ProbeResponds) = (false, false);
-        Action[] late = [.. machine.Disk.Hung];
-        machine.Disk.Hung.Clear();
-        foreach (Action answer in late)
-        {
-            answer();
-        }
     }
 }

@@ -76,6 +76,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.KilledInFlushBesideHeldPrimary => KillBesideHeldPrimaryAsync(SimArbiter.Node),
             FaultKind.KilledInFlushBesideCutOffPrimary => KillBesideHeldPrimaryAsync(SimArbiter.Node, SimOperator.Node),
             FaultKind.CandidateDiesBesideWorseCopy => KillCandidateBesideWorseCopyAsync(),
+            FaultKind.LineageHangs => HangLineageAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -550,6 +551,24 @@ internal sealed class Revert(SimWorld world, Fault fault)
 
         Array.ForEach(unreachable, node => world.Network.Heal(primary.Node, node));
         await UntilAsync(() => IsInSync);
+    }
+
+    /// <summary>No other fault may run, because it could cause the failover.</summary>
+    private async Task HangLineageAsync()
+    {
+        (DiskFaults disk, long term) = (Primary.Disk, Record.Term);
+        disk.LineageHangs = true;
+        if (await UntilAsync(() => disk.Hung.Count > 0) && IsInSync)
+        {
+            world.Coverage.Count($"fault:{fault.Kind}");
+            if (!await UntilAsync(() => Record.Term > term))
+            {
+                world.Violated(new("14 recovery", $"the lineage of {Record.Primary} hangs, and no failover follows"));
+            }
+        }
+
+        await process.Time.DelayAsync(fault.Lasts);
+        disk.EndHang();
     }
 
     private async Task ForceToHalfCopiedAsync()

@@ -30,7 +30,7 @@ internal static class Schedule
         .. NodeReverts, FaultKind.RecordRestoredBeforeMove, FaultKind.ForcedToHalfCopiedDisk, FaultKind.CheckpointsStopped,
         FaultKind.RecordRestoredInSwitchover, FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
         FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
-        FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy,
+        FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -45,7 +45,7 @@ internal static class Schedule
         FaultKind.PoolDetachedOverOlderCopy, FaultKind.AcceptedCopyReverted, .. Reverts,
     ];
 
-    private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate])];
+    private static readonly FaultKind[] Kinds = [.. Enum.GetValues<FaultKind>().Except([.. Forced, .. Separate, .. SingleLoss.OwnKinds])];
 
     /// <summary>The faults of a seed with fronts. Their users expect no disk error, and the other faults command a local guest.</summary>
     private static readonly FaultKind[] WithFronts =
@@ -159,6 +159,7 @@ internal static class Schedule
         Add("kills beside a held primary", lostCaches, FaultKind.KilledInFlushBesideHeldPrimary, length, (35, 40));
         Add("kills beside a primary that is cut off", lostCaches, FaultKind.KilledInFlushBesideCutOffPrimary, length, (8, 20));
         Add("candidates beside a worse copy", lostCaches, FaultKind.CandidateDiesBesideWorseCopy, length, (0, 15));
+        Add("hung lineages", Profile.Of(seed).IsLatestWrite ? lostCaches / 2 : 0, FaultKind.LineageHangs, length, (0, 5));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

@@ -51,6 +51,9 @@ internal sealed class Machine(string node)
     /// <summary>A power loss has dropped unflushed writes, and no resync has restored them yet.</summary>
     public bool HasLostWrites { get; set; }
 
+    /// <summary>Every flush counts as complete when the agent is killed.</summary>
+    public bool NeverDiesInFlush { get; set; }
+
     /// <summary>A <see cref="Faults.Revert"/> has put a snapshot back, and waits for its first attach.</summary>
     public bool IsReverted { get; set; }
 

@@ -33,7 +33,12 @@ internal sealed record Profile
     public const int FirstLockstepSeed = 100_000;
     public const int LastLockstepSeed = 999_999;
 
+    /// <summary>The seeds from here to <see cref="FirstLockstepSeed"/> have the faults of <see cref="Faults.SingleLoss"/>.</summary>
+    public const int FirstSingleLossSeed = 50_000;
+
     public required UserKind Users { get; init; }
+
+    public bool HasSingleLoss { get; init; }
 
     public required bool FreezesGuests { get; init; }
 
@@ -126,6 +131,11 @@ internal sealed record Profile
             ResyncBytesPerSecond = dice.Chance(0.5) ? 0 : 200 << 10,
             Grows = Dice.For(seed, "growth").Chance(0.3),
             VerifyBytesPerSecond = Dice.For(seed, "verify").Chance(0.5) ? 0 : 400 << 10,
+        };
+        drawn = seed is < FirstSingleLossSeed or >= FirstLockstepSeed ? drawn : drawn with
+        {
+            HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,
+            DiskBytes = 512 << 10, GuestPause = TimeSpan.FromSeconds(1),
         };
         drawn = drawn.Users == UserKind.LocalGuests ? drawn : drawn with { KeepsLineage = true, Grows = false };
         drawn = drawn.Users == UserKind.Lockstep

@@ -18,6 +18,8 @@ internal sealed class DiskFaults
 
     public bool Hangs { get; set; }
 
+    public bool LineageHangs { get; set; }
+
     public bool MapSyncFails { get; set; }
 
     /// <summary>No lineage file can be written or replaced. The other files work.</summary>
@@ -39,6 +41,14 @@ internal sealed class DiskFaults
     {
         HungSince = Hung.Count == 0 ? now : HungSince;
         Hung.Add(resume);
+    }
+
+    public void EndHang()
+    {
+        (Hangs, ProbeResponds, LineageHangs) = (false, false, false);
+        List<Action> late = [.. Hung];
+        Hung.Clear();
+        late.ForEach(answer => answer());
     }
 
     public void Clear()

@@ -16,8 +16,15 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
         return new(files.Record);
     }
 
-    public ValueTask WriteAsync(LineageRecord record)
+    public async ValueTask WriteAsync(LineageRecord record)
     {
+        if (parts.Machine.Disk.LineageHangs)
+        {
+            TaskCompletionSource resumed = new();
+            parts.Machine.Disk.Hang(() => parts.Process.Do(resumed.SetResult), parts.World.Engine.Elapsed);
+            await resumed.Task;
+        }
+
         ThrowIfFailing();
         if (parts.Machine.Uncovered is not null)
         {
@@ -27,7 +34,6 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
 
         parts.World.Clearing.Writes(parts.Machine, files, record);
         files.Record = record;
-        return ValueTask.CompletedTask;
     }
 
     public ValueTask<IReadOnlyList<int>> ReadActivityAsync()

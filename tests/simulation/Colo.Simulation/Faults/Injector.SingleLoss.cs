@@ -1,0 +1,53 @@
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Faults;
+
+/// <summary>The faults that only <see cref="SingleLoss"/> draws.</summary>
+internal sealed partial class Injector
+{
+    /// <summary>The only current copy cannot get lost writes back.</summary>
+    private bool IsUnrecoverable(Fault fault, Machine machine) =>
+        world.Profile.HasSingleLoss && SingleLoss.Losses.Contains(fault.Kind) && damage.IsOnlyCopy(machine);
+
+    private Action? BeginCacheFault(Fault fault, Machine machine, Medium medium)
+    {
+        switch (fault.Kind)
+        {
+            case FaultKind.CacheDiscarded when machine.Agent!.Volume is { Primary: not null } or { Secondary: not null }:
+                machine.OpenDisk!.LoseCache();
+                return Nothing;
+            case FaultKind.CacheDiscardedAtKill:
+                power.Kill(machine);
+                medium.InterruptFailingFlush();
+                return () => power.StartAgent(machine);
+            case FaultKind.KilledInFlush:
+                power.Kill(machine);
+                medium.HasInterruptedFlush = true;
+                return () => power.StartAgent(machine);
+            case FaultKind.Rebooted:
+                Stop(machine, () => PowerOffIfClean(machine, fault.Lasts));
+                return Nothing;
+            default:
+                return null;
+        }
+    }
+
+    /// <summary>A reboot without a clean close would count as a second loss.</summary>
+    private void PowerOffIfClean(Machine machine, TimeSpan lasts)
+    {
+        if (machine is { IsUp: true, State.Clean: true })
+        {
+            power.Off(machine);
+            Later(lasts, () => power.On(machine));
+        }
+    }
+
+    /// <summary>If both agents die in a flush, nothing shows which flush has failed. So the other agent dies between its flushes.</summary>
+    private void AvoidTwoInterruptedFlushes()
+    {
+        if (schedule.FirstOrDefault(f => f.Kind == FaultKind.CacheDiscardedAtKill) is { } loss)
+        {
+            world.PeerOf(world.Machine(loss.Node)).NeverDiesInFlush = true;
+        }
+    }
+}

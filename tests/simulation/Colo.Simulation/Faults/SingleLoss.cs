@@ -1,0 +1,102 @@
+using Colo.Simulation.Engine;
+using Colo.Simulation.World;
+
+namespace Colo.Simulation.Faults;
+
+/// <summary>
+/// Draws a schedule in which one disk loses its unflushed writes, among faults that destroy no data. The other copy keeps every write,
+/// and returns before the takeover timeout. So these runs may not lose any acknowledged write, flushed or not.
+/// </summary>
+internal static class SingleLoss
+{
+    /// <summary>The faults that no other schedule has.</summary>
+    public static readonly FaultKind[] OwnKinds =
+        [FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill, FaultKind.KilledInFlush, FaultKind.Rebooted];
+
+    public static readonly FaultKind[] Losses =
+        [FaultKind.PowerLost, FaultKind.PoolRemounted, FaultKind.CacheDiscarded, FaultKind.CacheDiscardedAtKill];
+
+    /// <summary>These hide a copy from its peer or from the operator.</summary>
+    private static readonly FaultKind[] Absences =
+    [
+        FaultKind.AgentKilled, FaultKind.KilledInFlush, FaultKind.AgentRestarted, FaultKind.Rebooted, FaultKind.Paused, FaultKind.PeersCut,
+        FaultKind.NodeCutOff, FaultKind.ControlCutOff, FaultKind.DiskHangs,
+    ];
+
+    /// <summary>These may last longer than every timeout.</summary>
+    private static readonly FaultKind[] Outages = [FaultKind.ArbiterDown, FaultKind.ArbiterCutOff, FaultKind.OperatorKilled];
+
+    private static readonly FaultKind[] Moments =
+    [
+        FaultKind.SwitchoverAsked, FaultKind.FailoverAsked, FaultKind.ResyncAsked, FaultKind.VerifyAsked, FaultKind.GrowthAsked,
+        FaultKind.ConnectionsBroken, FaultKind.RecordLost,
+    ];
+
+    /// <summary>Steps of a recovery. None of them occurs while the volume is created.</summary>
+    private static readonly string[] Triggers =
+    [
+        "serve:Replicating->Suspended", "serve:Confirming->Waiting", "serve:Waiting->Replicating", "event:Attached Bitmap",
+        "state:secondary Running->Done", "situation:SwitchingOver", "situation:TakingOver", TermRises, TermRises,
+    ];
+
+    /// <summary>The coverage event at which the record names a new primary.</summary>
+    public const string TermRises = "case:the term rises";
+
+    private static readonly TimeSpan Start = TimeSpan.FromSeconds(5);
+
+    /// <summary>All absences together. It leaves a part of the takeover timeout for reconnects.</summary>
+    private static readonly TimeSpan MaxAbsence = TimeSpan.FromSeconds(18);
+
+    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(45);
+
+    /// <summary>Time from the start of the run until a recovery has passed its steps.</summary>
+    private static readonly TimeSpan LatestTrigger = TimeSpan.FromSeconds(12);
+
+    /// <summary>The time after which all faults are ended.</summary>
+    public static TimeSpan PeriodOf(IEnumerable<Fault> faults) =>
+        faults.Max(f => f.At + f.Lasts + (f.After is null ? default : LatestTrigger));
+
+    public static IReadOnlyList<Fault> Of(long seed)
+    {
+        Dice dice = Dice.For(seed, "single loss");
+        IReadOnlyList<string> nodes = Profile.Of(seed).Nodes;
+        List<Fault> faults = [];
+        Add(dice.Pick(Losses), dice.Chance(0.8) ? TimeSpan.FromSeconds(5) : MaxOutage);
+        for (int left = dice.Below(3); left > 0; left--)
+        {
+            Add(dice.Pick(Outages), MaxOutage);
+        }
+
+        for (int left = dice.Below(3); left > 0; left--)
+        {
+            Add(dice.Pick(Moments), TimeSpan.Zero);
+        }
+
+        int absences = 1 + dice.Below(3);
+        for (int left = absences; left > 0; left--)
+        {
+            Add(dice.Pick(Absences), MaxAbsence / absences);
+        }
+
+        return faults;
+
+        void Add(FaultKind kind, TimeSpan longest)
+        {
+            // Most faults hit the copy that has every write, because the recovery depends on that one.
+            string node = faults.Count > 0 && dice.Chance(0.5) ? nodes.Single(n => n != faults[0].Node) : dice.Pick(nodes);
+            TimeSpan lasts = dice.Pick([UpTo(longest / 20), UpTo(longest), longest]);
+            Fault fault = new(faults.Count + 1, kind, node, Start, lasts, 1.0);
+            Fault? other = faults.Count == 0 ? null : dice.Pick(faults);
+            TimeSpan offset = UpTo(TimeSpan.FromMilliseconds(dice.Pick([0.1, 1, 20, 3000])));
+            faults.Add(dice.Below(6) switch
+            {
+                0 => fault with { After = dice.Pick(Triggers), At = offset / 10 },
+                1 when other is not null => fault with { After = other.After, At = other.At + other.Lasts + offset },
+                2 when other is not null => fault with { After = other.After, At = other.At + (other.Lasts * 0.9) },
+                _ => fault with { At = dice.Chance(0.5) ? Start + offset : Start - offset },
+            });
+        }
+
+        TimeSpan UpTo(TimeSpan longest) => dice.Between(TimeSpan.Zero, longest);
+    }
+}
