@@ -66,7 +66,7 @@ public sealed partial class PrimaryReplica
         try
         {
             return entered && serve.State == ServeState.Replicating
-                && await quorum.LocalCalls.WaitAsync(local.WriteAsync(offsetBytes, content)) == BlockStatus.Ok;
+                && await quorum.LocalCalls.WaitAsync(WriteAroundHolesAsync(offsetBytes, content)) == BlockStatus.Ok;
         }
         finally
         {
@@ -75,6 +75,30 @@ public sealed partial class PrimaryReplica
                 repairWrites.Exit();
             }
         }
+    }
+
+    /// <summary>A repair can cover the whole activity log. Writing zeroes into its holes could fill the pool.</summary>
+    private async ValueTask<BlockStatus> WriteAroundHolesAsync(long offsetBytes, ReadOnlyMemory<byte> content)
+    {
+        List<BlockExtent> extents = [];
+        if (await local.GetExtentsAsync(new(offsetBytes, content.Length), extents) != BlockStatus.Ok
+            || extents.Sum(extent => extent.Range.Length) != content.Length)
+        {
+            return await local.WriteAsync(offsetBytes, content);
+        }
+
+        foreach (BlockExtent extent in extents)
+        {
+            ReadOnlyMemory<byte> piece = content.Slice((int)(extent.Range.Offset - offsetBytes), (int)extent.Range.Length);
+            bool staysHole = (extent.Kind & ExtentKind.Zero) != 0 && piece.Span.IsAllZero();
+            BlockStatus written = staysHole ? BlockStatus.Ok : await local.WriteAsync(extent.Range.Offset, piece);
+            if (written != BlockStatus.Ok)
+            {
+                return written;
+            }
+        }
+
+        return BlockStatus.Ok;
     }
 
     /// <summary>Runs while the primary is Suspended, because a late write-back could overwrite a degraded write.</summary>

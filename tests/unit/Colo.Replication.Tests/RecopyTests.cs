@@ -40,6 +40,21 @@ public sealed class RecopyTests
     }
 
     [Fact]
+    public async Task The_repair_of_a_failed_write_leaves_the_holes_of_its_extent_alone()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        pair.A.Disk.ReportsHoles = true;
+        int writes = 0;
+        pair.A.Disk.Fault = (op, _) => op == "write" && writes++ == 0 ? BlockStatus.IoError : BlockStatus.Ok;
+
+        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        await Eventually.TrueAsync(() => pair.A.Primary.HasAllContent, "the extent is repaired");
+
+        pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
+        writes.ShouldBe(2, "the failed write and its repair");
+    }
+
+    [Fact]
     public async Task A_primary_whose_own_flush_fails_keeps_the_secondary_attached()
     {
         await using LineagePair pair = await RestartedAfterWriteAsync();
