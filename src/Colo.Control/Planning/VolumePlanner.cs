@@ -455,7 +455,7 @@ public static class VolumePlanner
         VolumeAction prepare = new VolumeAction.PrepareSecondary(
             secondary.Node, record.Term, primary.Node, MustExist: record.SecondaryState == SecondaryState.InSync);
         string message = secondary.State == ReplicaState.Faulted
-            ? $"{secondary.Node}'s replica is faulted ({secondary.Error}) and is being reopened"
+            ? $"{secondary.Node}'s replica is faulted ({secondary.Error ?? "it is still closing"}) and is being reopened"
             : $"{secondary.Node} becomes secondary of term {record.Term}";
         return primary.State is ReplicaState.FailingOver or ReplicaState.FailoverFailed
             ? Act(VolumeState.SecondaryUnprepared, message, prepare)
