@@ -62,9 +62,11 @@ public static class FailureDetector
 
         string reason = $"{primary.Node} may have lost writes before its promotion";
 
-        // A secondary of this term may have been attached to it, before it was reverted. That is an ordinary failover.
+        // A secondary of this term may have been attached to it, before it was reverted. A failover to its checkpoint discards writes,
+        // so the ordinary rules apply.
+        bool mayRollBack = former.IsSecondaryOf(record.Term) && input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint;
         return former is { Answers: true, PoolFailingFor: null, State: not ReplicaState.Faulted }
-                ? new(former.IsSecondaryOf(record.Term) ? PrimaryHealth.Faulted : PrimaryHealth.Incomplete, default, reason)
+                ? new(mayRollBack ? PrimaryHealth.Faulted : PrimaryHealth.Incomplete, default, reason)
             : !former.Answers && former.SilentFor < CompleteCopyTimeout
                 ? new(PrimaryHealth.Suspect, CompleteCopyTimeout - former.SilentFor, $"{reason}, and waits for {former.Node}")
             : null;

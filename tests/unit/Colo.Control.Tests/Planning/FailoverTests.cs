@@ -220,6 +220,8 @@ public sealed class FailoverTests
 
         Actions(Given.Primary() with { State = ReplicaState.Fenced })[^1].ShouldBe(back);
         Actions(new ObservedReplica("node-a", TimeSpan.Zero))[^1].ShouldBe(back, "it was released for a switchover");
+        Actions(Given.Secondary(8, ReplicaState.Prepared) with { Node = "node-a" })[^1]
+            .ShouldBe(new VolumeAction.Promote("node-a", 9, RecoveryPoint.LatestWrite), "it was reopened as a secondary meanwhile");
         Actions(Given.Silent("node-a", 29)).ShouldBeEmpty();
         Actions(Given.Silent("node-a", 30))[^1].ShouldBeOfType<VolumeAction.Promote>().Node.ShouldBe("node-b");
     }
