@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Console;
 
 namespace Colo.Hosting;
 
@@ -11,6 +12,9 @@ public static class ProgramLog
     {
         logging.ClearProviders();
         logging.AddFilter("Microsoft", LogLevel.Warning);
+
+        // By default a full queue blocks the caller, so a stalled reader of the log would stop the guests' I/O.
+        logging.AddConsole(console => console.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite);
         if (format == Json)
         {
             logging.AddJsonConsole(console => console.UseUtcTimestamp = true);
