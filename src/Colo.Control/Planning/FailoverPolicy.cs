@@ -108,7 +108,8 @@ public static class FailoverPolicy
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
         survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }
-        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.IsClosing)
+        && (primary.Serves || primary.State == ReplicaState.WaitingArbiter || primary.HasInterruptedFlush || primary.HasRebooted
+            || primary.IsClosing)
             ? $"{survivor.Node} lost power or did not complete a flush, and may lack writes that {primary.Node} has"
             : null;
 

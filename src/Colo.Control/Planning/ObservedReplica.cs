@@ -92,6 +92,9 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>Its agent died in a flush, which has probably succeeded. A faulted primary has no other fault.</summary>
     public bool HasInterruptedFlush { get; init; }
 
+    /// <summary>Primary: it is faulted only because it has not attached its secondary since an orderly reboot.</summary>
+    public bool HasRebooted { get; init; }
+
     /// <summary>The higher this is, the more likely the copy lacks unflushed writes.</summary>
     public int RiskOfLoss => MayMissWrites ? 2 : HasInterruptedFlush ? 1 : 0;
 
@@ -218,6 +221,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         CheckpointWanted = status.CheckpointWanted,
         MayMissWrites = status.MayMissWrites,
         HasInterruptedFlush = status.InterruptedFlush,
+        HasRebooted = status.Rebooted,
         Fill = status.FillState,
         FillReport = status.Fill,
         CannotRepair = status.CannotRepair,

@@ -100,7 +100,13 @@ public sealed partial class Replica
             {
                 await metadata.UpdateAsync(s =>
                     (isClean ? files.Closed(s) : s with { Clean = false, Generation = lostWrites ? environment.NewLife() : s.Generation })
-                    with { MayMissWrites = mayMissWrites, CheckpointSequence = sequence ?? s.CheckpointSequence, CheckpointAge = age });
+                    with
+                    {
+                        IsFlushed = closed is not null && !mayMissWrites && !s.Promoting,
+                        MayMissWrites = mayMissWrites,
+                        CheckpointSequence = sequence ?? s.CheckpointSequence,
+                        CheckpointAge = age,
+                    });
             }
             catch (StateFileException e)
             {

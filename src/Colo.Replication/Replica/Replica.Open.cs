@@ -19,7 +19,7 @@ public sealed partial class Replica
         StoredReplica before = metadata.Current;
         bool isLossUnreported = hasUnreportedLoss ?? (before.HasUnreportedLoss || files.HasFailedFlush);
         string boot = files.CacheLife(before);
-        bool lostCache = !before.Clean && before.BootId != boot;
+        bool lostCache = before is { Clean: false, IsFlushed: false } && before.BootId != boot;
         if (lostCache)
         {
             log.LostCache(uid, before.Spec.Term);
@@ -29,6 +29,7 @@ public sealed partial class Replica
         await metadata.UpdateAsync(s => s with
         {
             Clean = false,
+            IsFlushed = false,
             BootId = boot,
             HasLostMap = s.HasLostMap || files.HasLostMap,
             HasUnreportedLoss = isLossUnreported,

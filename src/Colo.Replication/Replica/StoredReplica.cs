@@ -99,6 +99,12 @@ public sealed record StoredReplica
     /// <summary>The replica was drained, flushed and closed. False while it is open, and so after a crash.</summary>
     public bool Clean { get; init; }
 
+    /// <summary>
+    /// The primary had every acknowledged write and flushed its disk at its close. So a reboot loses nothing, even if the close was not
+    /// <see cref="Clean"/> because the copies may differ. False while it is open.
+    /// </summary>
+    public bool IsFlushed { get; init; }
+
     /// <summary>See <see cref="IReplicaFiles.CacheLife"/>. Begins with the kernel's boot id.</summary>
     public string BootId { get; init; } = "";
 

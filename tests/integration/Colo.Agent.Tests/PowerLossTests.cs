@@ -46,6 +46,24 @@ public sealed class PowerLossTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task An_orderly_reboot_of_a_primary_that_holds_IO_does_not_count_as_a_power_loss()
+    {
+        string uid = await LosePowerAfterAnUnflushedWriteAsync();
+        await pair!.A.StartAsync();
+        await Guest.WriteAsync(pair.A.GuestUri(uid), 0x33, "0", "4k");
+        await File.WriteAllTextAsync(new VolumeRecordFile(pair.ArbiterDirectory, uid).Path, "unreadable");
+        await pair.B.KillAsync();
+        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Suspended, "a cannot record Stale");
+
+        await pair.A.TerminateAsync();
+        await BootAsync("22222222-2222-4333-8444-555555555555");
+        await pair.A.StartAsync();
+
+        VolumeStatus rebooted = await pair.A.StatusAsync(uid);
+        (rebooted.State, rebooted.MayMissWrites).ShouldBe((ReplicaState.WaitingArbiter, false));
+    }
+
+    [Fact]
     public async Task Without_its_secondary_a_primary_reports_a_fault_and_serves_no_old_data()
     {
         string uid = await LosePowerAfterAnUnflushedWriteAsync();

@@ -25,17 +25,17 @@ internal sealed partial class Injector
                 medium.HasInterruptedFlush = true;
                 return () => power.StartAgent(machine);
             case FaultKind.Rebooted:
-                Stop(machine, () => PowerOffIfClean(machine, fault.Lasts));
+                Stop(machine, () => PowerOffIfFlushed(machine, fault.Lasts));
                 return Nothing;
             default:
                 return null;
         }
     }
 
-    /// <summary>A reboot without a clean close would count as a second loss.</summary>
-    private void PowerOffIfClean(Machine machine, TimeSpan lasts)
+    /// <summary>A reboot before the close has ended would count as a second loss.</summary>
+    private void PowerOffIfFlushed(Machine machine, TimeSpan lasts)
     {
-        if (machine is { IsUp: true, State.Clean: true })
+        if (machine is { IsUp: true, State: { Clean: true } or { IsFlushed: true } })
         {
             power.Off(machine);
             Later(lasts, () => power.On(machine));

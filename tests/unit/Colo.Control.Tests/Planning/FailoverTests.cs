@@ -274,6 +274,15 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    public void A_primary_that_was_rebooted_in_order_is_not_replaced_by_a_secondary_that_lost_power()
+    {
+        ObservedReplica primary = Given.Primary() with { State = ReplicaState.Faulted, Suspended = true, HasRebooted = true };
+        ObservedReplica secondary = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
+
+        Given.Plan(Given.Record(), primary, secondary).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.StartSecondary>();
+    }
+
+    [Fact]
     public void A_secondary_that_lost_power_long_ago_still_waits_30_seconds_for_a_primary_that_is_away()
     {
         ObservedReplica secondary = Given.Secondary(stage: ReplicaState.Prepared) with { MayMissWrites = true };
