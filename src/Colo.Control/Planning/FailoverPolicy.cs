@@ -120,8 +120,8 @@ public static class FailoverPolicy
     internal static string? WorseCopyDelay(VolumeRecord record, ObservedReplica primary, ObservedReplica? survivor) =>
         record.SecondaryState == SecondaryState.InSync && primary.AwayFor < FailureDetector.CompleteCopyTimeout
         && survivor is { RiskOfLoss: > 0 } and not { Role: Role.Primary, MayMissWrites: true }
-            ? $"{survivor.Node} {(survivor.MayMissWrites ? "lost its write cache" : "died in a flush")} and may lack writes. It waits up to "
-                + $"{FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
+            ? $"{survivor.Node} {(survivor.MayMissWrites ? "lost its write cache" : "died in a flush")} and may lack writes. "
+                + $"It waits up to {FailureDetector.CompleteCopyTimeout.TotalSeconds:0} s for {primary.Node}"
             : null;
 
     /// <summary>A warning for the user. An unreachable degraded primary keeps serving until it reads the record.</summary>

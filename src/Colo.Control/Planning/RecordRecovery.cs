@@ -117,7 +117,8 @@ internal static class RecordRecovery
         {
             string found = replicas.Length == 0 ? "No node reports a replica. Check that the pools are mounted"
                 : $"No single node is the primary of term {term}. Replicas: "
-                    + string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"));
+                    + string.Join(", ", replicas.Select(r => $"{r.Node} ({r.Role}, term {r.Term})"))
+                    + $". `{input.ForcedFailoverCommand}` continues with the newest copy";
             return Search(input, $"{reason}. {found}");
         }
 
