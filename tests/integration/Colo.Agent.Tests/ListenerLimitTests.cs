@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using System.Net.Security;
@@ -142,6 +143,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
     [Fact]
     public async Task Refused_certificates_are_all_counted_and_a_bounded_number_is_logged()
     {
+        Stopwatch running = Stopwatch.StartNew();
         const int Refused = 60;
         using TestAuthority foreign = new("foreign-ca");
         using X509Certificate2 stranger = foreign.Issue(TestAuthority.AgentName);
@@ -174,7 +176,7 @@ public sealed class ListenerLimitTests : IAsyncLifetime
                     metrics.Contains($$"""colo_tls_refused_total{node="a",where="{{where}}"} {{Refused}}""", StringComparison.Ordinal)),
             "each is counted");
         agent.Log.Split('\n').Count(line => line.Contains("foreign-ca", StringComparison.Ordinal))
-            .ShouldBeInRange(1, 3 * PeerLogLimit.LinesPerMinute);
+            .ShouldBeInRange(1, 3 * PeerLogLimit.LinesPerMinute * (int)Math.Ceiling(running.Elapsed.TotalMinutes));
     }
 
     [Fact]
