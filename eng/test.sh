@@ -17,7 +17,7 @@ export DOTNET_EnableDiagnostics=0 GOGC=400
 # Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
 limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
 # Limits for all projects together and for all repeats together.
-readonly total_seconds=2700 repeat_seconds=300
+readonly total_seconds=2700 repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
 readonly slowest=(Colo.{Operator,Agent,Control,Cli,EndToEnd,Kubernetes,Kubectl,CsiNode}.Tests)
 

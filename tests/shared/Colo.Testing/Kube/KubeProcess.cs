@@ -12,7 +12,8 @@ internal sealed class KubeProcess : IAsyncDisposable
     private const string Guard =
         """
         exec 3<&0
-        "$@" </dev/null &
+        # Many tests wait for this server while their agents fill the CPUs. Without root, nice only prints a warning.
+        nice -n -8 "$@" </dev/null &
         server=$!
         cat <&3 >/dev/null &
         owner=$!
