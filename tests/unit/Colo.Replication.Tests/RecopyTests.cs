@@ -47,7 +47,7 @@ public sealed class RecopyTests
         int writes = 0;
         pair.A.Disk.Fault = (op, _) => op == "write" && writes++ == 0 ? BlockStatus.IoError : BlockStatus.Ok;
 
-        await pair.A.Primary.WriteAsync(0, 4096, 0x41);
+        (await pair.A.Primary.WriteAsync(0, Enumerable.Repeat((byte)0x41, 4096).ToArray())).ShouldBe(BlockStatus.IoError);
         await Eventually.TrueAsync(() => pair.A.Primary.HasAllContent, "the extent is repaired");
 
         pair.A.Disk.Content.ShouldHold(0, 4096, 0x41);
