@@ -47,6 +47,11 @@ public interface IReplicationObserver
     void VerifyEnded(VerifyProgress progress)
     {
     }
+
+    /// <summary>A background task of the primary has ended with an unexpected exception. That is a bug.</summary>
+    void TaskCrashed(Exception exception)
+    {
+    }
 }
 
 public sealed class NullObserver : IReplicationObserver

@@ -1,6 +1,6 @@
 namespace Colo.Replication;
 
-internal sealed class OwnedTasks
+internal sealed class OwnedTasks(IReplicationObserver observer)
 {
     private readonly CancellationTokenSource closing = new();
     private readonly Lock gate = new();
@@ -14,7 +14,7 @@ internal sealed class OwnedTasks
         lock (gate)
         {
             tasks.RemoveAll(static ended => ended.IsCompleted);
-            tasks.Add(task);
+            tasks.Add(ReportBugAsync(task));
         }
     }
 
@@ -29,5 +29,14 @@ internal sealed class OwnedTasks
         }
 
         await Task.WhenAll(owned).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private async Task ReportBugAsync(Task task)
+    {
+        await task.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (task.Exception?.InnerException is { } error and not OperationCanceledException && !FaultMapping.IsExpected(error))
+        {
+            observer.TaskCrashed(error);
+        }
     }
 }

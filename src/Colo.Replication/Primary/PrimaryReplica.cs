@@ -36,7 +36,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     private readonly SemaphoreSlim calls = new(1);
 
     private readonly BufferShare revertMemory = new(BufferPool.Shared);
-    private readonly OwnedTasks tasks = new();
+    private readonly OwnedTasks tasks;
     private readonly ErrorLatch errors;
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
@@ -57,6 +57,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         IReplicationObserver observer)
     {
         (this.options, this.local, this.terms, this.lineage, this.time, this.observer) = (options, local, terms, lineage, time, observer);
+        tasks = new OwnedTasks(observer);
         errors = new ErrorLatch(time, observer);
         outOfSync = new OutOfSyncRegions(local.LengthBytes);
         serve = new PrimaryState(gate, outOfSync, observer);

@@ -97,5 +97,7 @@ public sealed class ReplicaObserver(ILogger log, string uid, long term) : IRepli
         log.VerifyEnded(uid, term, progress.State, progress.CheckedBytes, progress.TotalBytes, progress.Failure ?? "");
     }
 
+    public void TaskCrashed(Exception exception) => log.TaskCrashed(exception, uid, term);
+
     private void Changed(string to, string reason) => log.StateChanged(uid, term, Interlocked.Exchange(ref lastState, to), to, reason);
 }

@@ -126,6 +126,14 @@ internal sealed class SimObserver(AgentParts parts, Role role, ReplicaObserver i
         }
     }
 
+    public void TaskCrashed(Exception exception)
+    {
+        if (!parts.Process.IsDead)
+        {
+            parts.World.Violated(new("no background task crashes", $"{parts.Node}: {exception}"));
+        }
+    }
+
     private void Count(string what)
     {
         if (!parts.Process.IsDead)
