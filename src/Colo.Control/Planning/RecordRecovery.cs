@@ -167,9 +167,14 @@ internal static class RecordRecovery
             ? node
             : null;
 
-    /// <summary>The record was lost between a failover and its promotion. No copy has the new term, so the former one continues.</summary>
+    /// <summary>
+    /// The record was lost or restored between a failover and its promotion. No copy has the new term, so the former one continues.
+    /// A restored object may not list every node that has a copy, so all agents must answer then.
+    /// </summary>
     private static bool HasNoSuccessor(VolumeInput input, ObservedReplica fenced) =>
-        input.Record is null && !input.Nodes.Any(n => MayHoldUnseenData(input, n)) && InSyncSecondaryOf(fenced, input.Nodes) is not null;
+        (input.Record is null
+            || (input.Record.Revision < fenced.RecordRevision && (input.Candidates ?? []).All(n => n.AgentAnswers && !n.HasIgnoredCopy)))
+        && !input.Nodes.Any(n => MayHoldUnseenData(input, n)) && InSyncSecondaryOf(fenced, input.Nodes) is not null;
 
     private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
         Newest(replicas) is { } newest && ReportTrust.IsOfOtherRecord(newest, record) ? newest : null;

@@ -9,6 +9,9 @@ public sealed partial class Replica
     /// <summary>The term of the last successful check in this process, or 0.</summary>
     private long checkedTerm;
 
+    /// <summary>The term of a running promotion, or 0. A lost record must not be rebuilt with the former primary meanwhile.</summary>
+    private long promotingTerm;
+
     /// <summary>
     /// Throws unless this replica could serve as primary now. Stores whether the user accepts data loss for this term. Runs without the
     /// gate, so that a call that waits for a peer cannot delay a failover.

@@ -66,7 +66,15 @@ public sealed partial class Replica
             if (secondary is not null && failover)
             {
                 RequireTerm(term, mayRaise: true);
-                await PromoteAsync(term, recoveryPoint, waitForSecondary);
+                Volatile.Write(ref promotingTerm, term);
+                try
+                {
+                    await PromoteAsync(term, recoveryPoint, waitForSecondary);
+                }
+                finally
+                {
+                    Volatile.Write(ref promotingTerm, 0);
+                }
             }
             else if (secondary is { } target)
             {

@@ -17,6 +17,7 @@ public sealed partial class Replica
         VolumeStatus status = new()
         {
             Uid = uid, Node = environment.NodeName, Pool = pool, DiskPath = files.Disk, Fault = fault ?? "", Endpoints = new(),
+            HighestTerm = Volatile.Read(ref promotingTerm),
         };
         if (metadata.Known is { } known)
         {
@@ -30,7 +31,7 @@ public sealed partial class Replica
             // A token is a revision. A secondary in sync does not read the record, so it may know only that one.
             status.RevokedBelow = lineage?.Record.Guests.RevokedBelow ?? 0;
             status.RecordRevision = Math.Max(Math.Max(status.RecordRevision, known.RecordRevision), status.RevokedBelow);
-            status.HighestTerm = known.HighestTerm;
+            status.HighestTerm = Math.Max(status.HighestTerm, known.HighestTerm);
         }
 
         if (fault is not null)

@@ -60,6 +60,22 @@ public class HungDiskTests
         await write;
     }
 
+    [Fact]
+    public async Task A_secondary_reports_the_new_term_while_its_promotion_waits_for_the_disk()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        long term = pair.RecordTakeover(uid);
+        pair.DiskOfB!.HangAtFileNamed("replica.state");
+
+        Task promotion = pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true }).ResponseAsync;
+
+        await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).HighestTerm == term, "b reports the new term");
+        (await pair.B.StatusAsync(uid)).Role.ShouldBe(Role.Secondary);
+        pair.DiskOfB.Heal();
+        await promotion;
+    }
+
     /// <summary>Linux reports lost data only to the waiting flush. If that process dies, the next one must assume a loss.</summary>
     [Fact]
     public async Task A_copy_counts_as_one_that_lost_writes_if_its_agent_died_during_a_long_flush()

@@ -297,6 +297,19 @@ public sealed class RecordRecoveryTests
         VolumePlanner.Plan(input with { Nodes = [.. input.Nodes, Given.Silent("node-c", 60)] }).Actions.ShouldBeEmpty();
     }
 
+    [Fact]
+    public void A_fenced_primary_continues_if_the_record_was_restored_before_its_equal_secondary_was_promoted()
+    {
+        ObservedReplica fenced = Primary with { State = ReplicaState.Fenced, Content = "g1" };
+        VolumeRecord restored = Given.Record() with { RecordId = fenced.RecordId, Revision = fenced.RecordRevision - 1 };
+        ObservedReplica candidate = Secondary with { Connected = false, Content = "g1", RecordRevision = restored.Revision };
+
+        VolumeRecord rebuilt = Replaced(Given.Input(restored, fenced, candidate));
+
+        (rebuilt.Primary, rebuilt.Term, rebuilt.SecondaryState).ShouldBe(("node-a", 7, SecondaryState.InSync));
+        Given.Plan(restored, fenced, candidate with { HighestTerm = 8 }).Actions.ShouldBeEmpty();
+    }
+
     private static VolumeRecord Replaced(VolumeInput input) =>
         VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
 
