@@ -9,7 +9,7 @@ public sealed partial class Replica
         async () =>
         {
             RequireTerm(term, mayRaise: true);
-            await CloseLockedAsync("released", Drain, isSwitchover: true);
+            await CloseLockedAsync("released", Drain, takesCheckpoint: true);
             if (metadata.Known is not null)
             {
                 await metadata.UpdateAsync(known => known with { Released = true, HighestTerm = Math.Max(known.HighestTerm, term) });
@@ -69,15 +69,15 @@ public sealed partial class Replica
 
     public async Task CloseAsync(string why, TimeSpan drain)
     {
-        await SerialAsync(() => CloseLockedAsync(why, drain));
+        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { HasPeriodicCheckpoints: true }));
         await background;
     }
 
     /// <summary>Closes the open role. The state is marked as clean only if the role drained and flushed.</summary>
-    private async Task CloseLockedAsync(string why, TimeSpan drain, bool isSwitchover = false)
+    private async Task CloseLockedAsync(string why, TimeSpan drain, bool takesCheckpoint = false)
     {
         PrimaryRole? closed = primary;
-        bool? clean = closed is not null ? await closed.CloseAsync(drain, isSwitchover)
+        bool? clean = closed is not null ? await closed.CloseAsync(drain, takesCheckpoint)
             : secondary is { } target ? await target.CloseAsync(drain)
             : null;
 

@@ -269,7 +269,7 @@ public sealed class PrimaryRole
     /// Drains the guest, flushes both copies and closes. Returns true if no request was cut off and this disk has every write. Otherwise
     /// the activity log is kept, and the next primary copies its extents to this disk.
     /// </summary>
-    public async Task<bool> CloseAsync(TimeSpan drain, bool isSwitchover)
+    public async Task<bool> CloseAsync(TimeSpan drain, bool takesCheckpoint)
     {
         await closing.CancelAsync();
         await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -280,7 +280,7 @@ public sealed class PrimaryRole
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
         bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
-        if (isSwitchover && flushed && !metadata.Current.Spec.WithoutCheckpoints)
+        if (takesCheckpoint && flushed && replica.ServeState == ServeState.Replicating && !metadata.Current.Spec.WithoutCheckpoints)
         {
             await TryLastCheckpointAsync(drain);
         }
@@ -293,7 +293,7 @@ public sealed class PrimaryRole
         return mayClearLog && HasAllContent;
     }
 
-    /// <summary>An interrupted switchover may end as a failover to the last checkpoint. That one must contain every write.</summary>
+    /// <summary>A shutdown or a switchover may end as a failover to the last checkpoint. That one must contain every write.</summary>
     private async Task TryLastCheckpointAsync(TimeSpan limit)
     {
         using CancellationTokenSource timeout = new(limit, environment.Time);
