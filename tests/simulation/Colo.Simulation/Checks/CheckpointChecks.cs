@@ -78,6 +78,10 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 
     public bool Has(Machine machine) => last.ContainsKey(machine.Node);
 
+    /// <summary>True if the secondary's disk differs from its last checkpoint.</summary>
+    public bool HasChangedSince(Machine machine) =>
+        Has(machine) && !last[machine.Node].Values.SequenceEqual(Content.ValuesOf(machine.Medium!.Content));
+
     /// <returns>The content that the guest must see.</returns>
     public IReadOnlyList<int> Promoted(Machine machine, int[]? values)
     {

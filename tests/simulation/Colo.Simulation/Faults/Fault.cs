@@ -221,6 +221,12 @@ internal enum FaultKind
     /// <summary>The primary's writes of lineage.state hang. Its other files work.</summary>
     LineageHangs,
 
+    /// <summary>The operator dies after it has recorded a failover. The record is lost or restored before the promotion ends.</summary>
+    RecordLostInFailover,
+
+    /// <summary>The primary's agent is stopped in order, and stays away until a failover to the last checkpoint.</summary>
+    PrimaryShutDown,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

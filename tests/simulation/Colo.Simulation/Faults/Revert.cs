@@ -77,6 +77,8 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.KilledInFlushBesideCutOffPrimary => KillBesideHeldPrimaryAsync(SimArbiter.Node, SimOperator.Node),
             FaultKind.CandidateDiesBesideWorseCopy => KillCandidateBesideWorseCopyAsync(),
             FaultKind.LineageHangs => HangLineageAsync(),
+            FaultKind.RecordLostInFailover => LoseRecordInFailoverAsync(),
+            FaultKind.PrimaryShutDown => ShutDownPrimaryAsync(),
             _ => RevertNodeAsync(),
         });
     }
@@ -374,6 +376,66 @@ internal sealed class Revert(SimWorld world, Fault fault)
         bool IsFenced() => former.Agent!.Volume.Status().State == ReplicaState.Fenced;
     }
 
+    /// <summary>The volume must become Protected again without a forced failover.</summary>
+    private async Task LoseRecordInFailoverAsync()
+    {
+        (VolumeRecord old, Machine candidate) = (Record, Secondary);
+        world.Intent = world.Intent with { Failover = new FailoverRequest(old.Term, RecoveryPoint.LatestWrite) };
+        bool isRecorded = await UntilAsync(() => Record.Term > old.Term, StepPollPause);
+        world.Intent = world.Intent with { Failover = null };
+        if (!isRecorded)
+        {
+            return;
+        }
+
+        world.Coverage.Count($"fault:{fault.Kind}");
+        if (dice.Chance(0.5))
+        {
+            candidate.Disk.Slowness = fault.Lasts;
+            await DelayAsync(0.02, 0.05);
+        }
+
+        world.Operator!.Process.Kill();
+
+        // After the longer time, the former primary has read the record.
+        await (candidate.Disk.Slowness > TimeSpan.Zero || dice.Chance(0.3) ? DelayAsync(0.1, 2) : DelayAsync(31, 35));
+
+        // If no node has read the failover, a restore leaves nothing to repair.
+        if (dice.Chance(0.5) && world.Machines.Any(m => m.State?.RecordRevision > old.Revision))
+        {
+            world.Arbiter.Restore(old);
+        }
+        else
+        {
+            world.Arbiter.Lose();
+        }
+
+        world.Operator = SimOperator.Start(world);
+        await DelayAsync(5, 10);
+        candidate.Disk.Slowness = TimeSpan.Zero;
+        await UntilAsync(() => world.Arbiter.Stored == Record && IsInSync);
+    }
+
+    private async Task ShutDownPrimaryAsync()
+    {
+        if (!await UntilAsync(() => IsInSync && world.Checkpoints.HasChangedSince(Secondary)))
+        {
+            return;
+        }
+
+        (Machine primary, long term) = (Primary, Record.Term);
+        world.Coverage.Count($"fault:{fault.Kind}");
+        await StopAsync(primary);
+        if (Record is { SecondaryState: SecondaryState.InSync } && Record.Term == term && world.Checkpoints.HasChangedSince(Secondary))
+        {
+            world.Violated(new("3 an orderly stop discards no write", $"the last checkpoint lacks writes of {primary.Node}"));
+        }
+
+        await UntilAsync(() => Record.Term > term);
+        await process.Time.DelayAsync(fault.Lasts);
+        power.StartAgent(primary);
+    }
+
     /// <summary>The page cache hides the loss. So the check evicts it when the volume has recovered.</summary>
     private async Task LoseDiskCacheAsync()
     {
@@ -604,7 +666,7 @@ internal sealed class Revert(SimWorld world, Fault fault)
         world.Operator!.Process.Kill();
         await DelayAsync(1, 2);
         long term = Record.Term;
-        bool hasWritten = await UntilAsync(() => secondary.Agent!.Volume.Secondary?.Replica.BufferedBytes > 0);
+        bool hasWritten = await UntilAsync(() => world.Checkpoints.HasChangedSince(secondary));
         PauseGuests(dice.Chance(0.5));
         Profile profile = world.Profile;
         await process.Time.DelayAsync((2 * (profile.CheckpointInterval!.Value + profile.HeartbeatTimeout)) + BeyondCheckpointMargin);

@@ -31,6 +31,7 @@ internal static class Schedule
         FaultKind.RecordRestoredInSwitchover, FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
         FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
         FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
+        FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -160,6 +161,8 @@ internal static class Schedule
         Add("kills beside a primary that is cut off", lostCaches, FaultKind.KilledInFlushBesideCutOffPrimary, length, (8, 20));
         Add("candidates beside a worse copy", lostCaches, FaultKind.CandidateDiesBesideWorseCopy, length, (0, 15));
         Add("hung lineages", Profile.Of(seed).IsLatestWrite ? lostCaches / 2 : 0, FaultKind.LineageHangs, length, (0, 5));
+        Add("records lost in a failover", Profile.Of(seed).KeepsLineage ? restores : 0, FaultKind.RecordLostInFailover, length, (0.2, 3));
+        Add("shutdowns", stops, FaultKind.PrimaryShutDown, length, (0, 5));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
