@@ -24,6 +24,9 @@ public sealed record ReplicaSettings
     /// <summary>The state file nests the settings, and must stay within the depth that its reader allows.</summary>
     private const int MaxJsonDepth = 8;
 
+    /// <summary>Null if an older operator has sent the settings.</summary>
+    public VolumeMode? Mode { get; init; }
+
     public BufferSpec Buffer { get; init; } = new();
 
     public CheckpointSpec Checkpoint { get; init; } = new();

@@ -69,7 +69,7 @@ public sealed partial class Replica
 
     public async Task CloseAsync(string why, TimeSpan drain)
     {
-        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { HasPeriodicCheckpoints: true }));
+        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { AllowsExtraCheckpoint: true }));
         await background;
     }
 

@@ -39,10 +39,10 @@ public sealed record ReplicaSpec(
     [JsonIgnore]
     public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);
 
-    /// <summary>If not, a user may take the checkpoints and save the VM's state with each. An extra one would match no state.</summary>
+    /// <summary>If not, the user may keep a VM's state for each checkpoint. An extra one would match no such state.</summary>
     [JsonIgnore]
-    public bool HasPeriodicCheckpoints =>
-        !WithoutCheckpoints && ReceivedSettings is { Checkpoint.Interval: null or { Value.Ticks: > 0 } };
+    public bool AllowsExtraCheckpoint =>
+        Settings is { Mode: VolumeMode.HighAvailability, Checkpoint.Interval: null or { Value.Ticks: > 0 } };
 
     public void Fill(VolumeStatus status)
     {

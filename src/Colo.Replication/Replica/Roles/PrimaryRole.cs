@@ -280,7 +280,7 @@ public sealed class PrimaryRole
         bool drained = await guest.CloseAsync(drain);
         bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
         bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
-        if (takesCheckpoint && flushed && replica.ServeState == ServeState.Replicating && !metadata.Current.Spec.WithoutCheckpoints)
+        if (takesCheckpoint && replica.ServeState == ServeState.Replicating && !metadata.Current.Spec.WithoutCheckpoints)
         {
             await TryLastCheckpointAsync(drain);
         }
