@@ -21,6 +21,10 @@ public sealed partial class PrimaryReplica
     private const string DiskHung = "its disk does not answer";
 
     private ITimer? peerTimeoutTimer;
+    private long extendedPeerTimeoutTicks;
+
+    /// <summary>For a shutdown. If a slow secondary became Stale then, no copy would be left to serve.</summary>
+    internal void ExtendPeerTimeout(TimeSpan timeout) => Volatile.Write(ref extendedPeerTimeoutTicks, timeout.Ticks);
 
     /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
     /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once
@@ -196,7 +200,7 @@ public sealed partial class PrimaryReplica
         quorum.Remote?.Push();
         TimeSpan oldest =
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
-        if (oldest >= options.PeerTimeout)
+        if (oldest >= options.PeerTimeout && oldest.Ticks >= Volatile.Read(ref extendedPeerTimeoutTicks))
         {
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }

@@ -5,6 +5,9 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
+    /// <summary>A shutdown waits this long for a slow secondary. The rest is for recording Stale and closing the files.</summary>
+    private const double PeerShareOfDrain = 0.75;
+
     public Task ReleaseAsync(long term, CancellationToken token) => SerialAsync(
         async () =>
         {
@@ -69,6 +72,11 @@ public sealed partial class Replica
 
     public async Task CloseAsync(string why, TimeSpan drain)
     {
+        if (primary?.Replica is { Record.SecondaryState: SecondaryState.InSync } source)
+        {
+            source.ExtendPeerTimeout(drain * PeerShareOfDrain);
+        }
+
         await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { AllowsExtraCheckpoint: true }));
         await background;
     }

@@ -4,7 +4,7 @@ using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
 
-/// <summary>The primary's agent is stopped in order, and a failover to the last checkpoint follows.</summary>
+/// <summary>The primary's agent is stopped in order. The secondary must be able to take over.</summary>
 public class ShutdownTests
 {
     private const byte AtCheckpoint = 0x11;
@@ -37,6 +37,23 @@ public class ShutdownTests
     [InlineData("{}")]
     public Task An_orderly_stop_keeps_a_checkpoint_that_may_match_the_state_of_a_VM(string settings) =>
         StopAndFailOverAsync(settings, AtCheckpoint);
+
+    [Fact]
+    public async Task A_primary_that_is_stopped_waits_longer_than_the_peer_timeout_for_its_secondary()
+    {
+        await using AgentPair pair = await StartAsync("--peer-timeout", "2s", "--shutdown-timeout", "60s");
+        string uid = await pair.CreateAsync("v");
+        await Guest.WriteAsync(pair.A.GuestUri(uid), Latest, "0", "64k");
+        await pair.B.SignalAsync("STOP");
+
+        // The delay is the length of the fault.
+        Task<int> stopped = pair.A.TerminateAsync();
+        await Task.WhenAny(stopped, Task.Delay(TimeSpan.FromSeconds(5)));
+        await pair.B.SignalAsync("CONT");
+
+        (await stopped).ShouldBe(0);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
 
     private static async Task StopAndFailOverAsync(string settings, byte expected, bool hasStalledClient = false)
     {

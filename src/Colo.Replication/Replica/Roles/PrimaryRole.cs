@@ -278,13 +278,13 @@ public sealed class PrimaryRole
         // Closing flushes the disks. A suspended primary could hold those flushes forever, so they get a time limit.
         await using ITimer limit = environment.Time.CreateTimer(_ => replica.EndOwnRequests(), null, drain, Timeout.InfiniteTimeSpan);
         bool drained = await guest.CloseAsync(drain);
-        bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
-        bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
         if (takesCheckpoint && replica.ServeState == ServeState.Replicating && !metadata.Current.Spec.WithoutCheckpoints)
         {
             await TryLastCheckpointAsync(drain);
         }
 
+        bool settled = replica.ServeState is ServeState.Replicating or ServeState.Degraded;
+        bool flushed = settled && await replica.FlushAsync() == BlockStatus.Ok;
         bool mayClearLog = drained && flushed && await replica.TryEndWritesAsync(drain);
         HasAllContent = replica.HasAllContent;
         await replica.DisposeAsync();

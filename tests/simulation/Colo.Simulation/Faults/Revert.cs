@@ -26,6 +26,9 @@ internal sealed class Revert(SimWorld world, Fault fault)
     /// <summary>The margin of the failover policy, and two self-checks of the secondary.</summary>
     private static readonly TimeSpan BeyondCheckpointMargin = TimeSpan.FromSeconds(55);
 
+    /// <summary>Longer than the shortest peer timeout, and shorter than a shutdown waits.</summary>
+    private static readonly TimeSpan SlowSecondary = TimeSpan.FromSeconds(3);
+
     private readonly Dice dice = world.NewDice($"revert {fault.Number}");
     private readonly Power power = new(world, $"power of revert {fault.Number}");
     private readonly SimProcess process = world.NewProcess("reverter");
@@ -425,10 +428,16 @@ internal sealed class Revert(SimWorld world, Fault fault)
 
         (Machine primary, long term) = (Primary, Record.Term);
         world.Coverage.Count($"fault:{fault.Kind}");
-        await StopAsync(primary);
-        if (Record is { SecondaryState: SecondaryState.InSync } && Record.Term == term && world.Checkpoints.HasChangedSince(Secondary))
+        if (world.Profile.PeerTimeout < SlowSecondary && Secondary.Process is { } slow)
         {
-            world.Violated(new("3 an orderly stop discards no write", $"the last checkpoint lacks writes of {primary.Node}"));
+            slow.Pause();
+            world.Engine.After(SlowSecondary, slow.Continue);
+        }
+
+        await StopAsync(primary);
+        if (Record.Term == term && (Record.SecondaryState != SecondaryState.InSync || world.Checkpoints.HasChangedSince(Secondary)))
+        {
+            world.Violated(new("3 an orderly stop discards no write", $"the secondary is Stale, or its checkpoint is old: {Record}"));
         }
 
         await UntilAsync(() => Record.Term > term);
