@@ -105,6 +105,15 @@ public static class FailoverPolicy
         return may with { IsForced = true, LosesWrites = !isInSync, Successor = successor, Reason = $"forced: {reason}" };
     }
 
+    /// <summary>
+    /// The spec for an automatic failover from this primary. One that still runs may only be slow, so its guest loses no write.
+    /// That is not possible if the user may keep a VM's state for each checkpoint.
+    /// </summary>
+    internal static ReplicatedVolumeSpec SpecFor(ReplicatedVolumeSpec spec, ObservedReplica primary) =>
+        primary.Answers && (primary.Serves || primary.IsDiskHung) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint
+            ? spec with { Failover = spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } }
+            : spec;
+
     /// <summary>Returns a reason if the secondary may lack writes, and the primary serves or soon will without anyone's help.</summary>
     internal static string? WorseCopyRefusal(ObservedReplica primary, ObservedReplica? survivor) =>
         survivor?.RiskOfLoss > primary.RiskOfLoss && primary is { Answers: true, Role: Role.Primary, PoolFailingFor: null }

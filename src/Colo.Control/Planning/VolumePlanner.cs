@@ -313,7 +313,8 @@ public static class VolumePlanner
         FailoverDecision? manual = diagnosis.Failover;
         bool byRequest = manual is { Verdict: FailoverVerdict.Allowed };
         ObservedReplica successor = (byRequest ? manual!.Successor : null) ?? secondary!;
-        RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(input.Spec, record, secondary).RecoveryPoint;
+        ReplicatedVolumeSpec spec = FailoverPolicy.SpecFor(input.Spec, diagnosis.Primary);
+        RecoveryPoint point = byRequest ? manual!.RecoveryPoint : FailoverPolicy.Automatic(spec, record, secondary).RecoveryPoint;
         string reason = byRequest ? $"failover requested: {manual!.Reason}" : $"{diagnosis.Verdict.Reason}. {successor.Node} is in sync";
         string advice = !byRequest && successor is { State: ReplicaState.Syncing, HoldsOlder: true }
             ? $". If it refuses because a resync has begun, `{input.ForcedFailoverCommand}` promotes its "

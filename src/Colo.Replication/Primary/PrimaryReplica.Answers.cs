@@ -250,7 +250,7 @@ public sealed partial class PrimaryReplica
         Task<BlockStatus> read = remote.ReadAsync(0, buffer.Memory[..(int)Math.Min(ProbeBytes, remote.LengthBytes)]).AsTask();
         try
         {
-            await read.WaitAsync(options.PeerTimeout, time);
+            await WaitForPeerAsync(read);
         }
         catch (TimeoutException)
         {

@@ -18,10 +18,12 @@ public sealed partial class PrimaryReplica
     /// <summary>A disk call that takes longer may be hung.</summary>
     private static readonly TimeSpan SlowDiskCall = TimeSpan.FromSeconds(1);
 
-    private const string DiskHung = "its disk does not answer";
+    internal const string DiskHung = "its disk does not answer";
 
     private ITimer? peerTimeoutTimer;
     private long extendedPeerTimeoutTicks;
+
+    private TimeSpan PeerTimeout => new(Math.Max(options.PeerTimeout.Ticks, Volatile.Read(ref extendedPeerTimeoutTicks)));
 
     /// <summary>For a shutdown. If a slow secondary became Stale then, no copy would be left to serve.</summary>
     internal void ExtendPeerTimeout(TimeSpan timeout) => Volatile.Write(ref extendedPeerTimeoutTicks, timeout.Ticks);
@@ -193,6 +195,19 @@ public sealed partial class PrimaryReplica
         }
     }
 
+    /// <exception cref="TimeoutException">The peer timeout has passed, including an extension that began during the wait.</exception>
+    private async Task<BlockStatus> WaitForPeerAsync(Task<BlockStatus> answer)
+    {
+        try
+        {
+            return await answer.WaitAsync(options.PeerTimeout, time);
+        }
+        catch (TimeoutException) when (PeerTimeout > options.PeerTimeout)
+        {
+            return await answer.WaitAsync(PeerTimeout - options.PeerTimeout, time);
+        }
+    }
+
     /// <summary>Degrades if a forward, a checkpoint or a resync request has timed out. Runs four times per timeout.</summary>
     private void CheckPeerTimeout()
     {
@@ -200,7 +215,7 @@ public sealed partial class PrimaryReplica
         quorum.Remote?.Push();
         TimeSpan oldest =
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
-        if (oldest >= options.PeerTimeout && oldest.Ticks >= Volatile.Read(ref extendedPeerTimeoutTicks))
+        if (oldest >= PeerTimeout)
         {
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }

@@ -68,7 +68,7 @@ public sealed partial class PrimaryReplica
     private async Task<bool> TrySendSyncPointAsync(Attachment secondary)
     {
         // The secondary needs a sync, so it may take longer than for a write.
-        TimeSpan limit = options.PeerTimeout > DiskTimeout ? options.PeerTimeout : DiskTimeout;
+        TimeSpan limit = PeerTimeout > DiskTimeout ? PeerTimeout : DiskTimeout;
         BlockStatus status;
         try
         {

@@ -162,7 +162,7 @@ public sealed partial class PrimaryReplica
     {
         try
         {
-            return await remote.FlushAsync().AsTask().WaitAsync(options.PeerTimeout, time);
+            return await WaitForPeerAsync(remote.FlushAsync().AsTask());
         }
         catch (TimeoutException)
         {

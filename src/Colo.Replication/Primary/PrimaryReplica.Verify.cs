@@ -365,7 +365,7 @@ public sealed partial class PrimaryReplica
             : target.WriteAsync(block.Offset, content.Memory)).AsTask();
         try
         {
-            return await sent.WaitAsync(options.PeerTimeout, time);
+            return await WaitForPeerAsync(sent);
         }
         catch (TimeoutException)
         {

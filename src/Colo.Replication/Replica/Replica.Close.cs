@@ -77,7 +77,7 @@ public sealed partial class Replica
             source.ExtendPeerTimeout(drain * PeerShareOfDrain);
         }
 
-        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { AllowsExtraCheckpoint: true }));
+        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { Settings.AllowsExtraCheckpoint: true }));
         await background;
     }
 

@@ -39,11 +39,6 @@ public sealed record ReplicaSpec(
     [JsonIgnore]
     public ReplicaBuffer WantedBuffer => new(Settings.Buffer.Medium, Settings.Buffer.SizeLimit.Bytes, Settings.Buffer.OnFull);
 
-    /// <summary>If not, the user may keep a VM's state for each checkpoint. An extra one would match no such state.</summary>
-    [JsonIgnore]
-    public bool AllowsExtraCheckpoint =>
-        Settings is { Mode: VolumeMode.HighAvailability, Checkpoint.Interval: null or { Value.Ticks: > 0 } };
-
     public void Fill(VolumeStatus status)
     {
         status.Name = Name;

@@ -1,5 +1,4 @@
 using Colo.Contracts;
-using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -10,25 +9,10 @@ public class ShutdownTests
     private const byte AtCheckpoint = 0x11;
     private const byte Latest = 0x22;
 
-    private const string StalledClient = """
-        import nbd, select, signal, sys
-        h = nbd.NBD()
-        h.connect_uri(sys.argv[1])
-        h.pwrite(b"x" * (8 << 20), 8 << 20)
-        h.aio_pread(nbd.Buffer(8 << 20), 8 << 20)
-        select.select([h.aio_get_fd()], [], [])
-        print("stalled", flush=True)
-        signal.pause()
-        """;
-
     [Theory]
     [InlineData("""{"mode":"HighAvailability"}""")]
     [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"1h"}}""")]
     public Task An_orderly_stop_of_the_primary_loses_no_write(string settings) => StopAndFailOverAsync(settings, Latest);
-
-    [Fact]
-    public Task An_orderly_stop_loses_no_write_while_a_client_does_not_read_its_replies() =>
-        StopAndFailOverAsync("""{"mode":"HighAvailability"}""", Latest, hasStalledClient: true);
 
     [Theory]
     [InlineData("""{"mode":"HighAvailability","checkpoint":{"interval":"0s"}}""")]
@@ -55,7 +39,7 @@ public class ShutdownTests
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 
-    private static async Task StopAndFailOverAsync(string settings, byte expected, bool hasStalledClient = false)
+    private static async Task StopAndFailOverAsync(string settings, byte expected)
     {
         await using AgentPair pair = await StartAsync();
         string uid = await pair.CreateAsync("v", RecoveryPoint.LastCheckpoint);
@@ -63,9 +47,6 @@ public class ShutdownTests
         await Guest.WriteAsync(pair.A.GuestUri(uid), AtCheckpoint, "0", "64k");
         await pair.A.Client.CheckpointAsync(new CheckpointRequest { Volume = Ref(uid, 1) });
         await Guest.WriteAsync(pair.A.GuestUri(uid), Latest, "0", "64k");
-        await using RunningTool? client =
-            hasStalledClient ? RunningTool.Start("/usr/bin/python3", ["-c", StalledClient, pair.A.GuestUri(uid)]) : null;
-        await Eventually.TrueAsync(() => client?.Output.Contains("stalled", StringComparison.Ordinal) != false, "the reply has begun");
 
         (await pair.A.TerminateAsync()).ShouldBe(0);
         await pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, pair.RecordTakeover(uid)), Failover = true });

@@ -636,6 +636,10 @@ internal sealed class Revert(SimWorld world, Fault fault)
             {
                 world.Violated(new("14 recovery", $"the lineage of {Record.Primary} hangs, and no failover follows"));
             }
+            else if (Record.RollbackTerm > term)
+            {
+                world.Violated(new("3 a slow disk discards no write", $"the failover goes to the last checkpoint: {Record}"));
+            }
         }
 
         await process.Time.DelayAsync(fault.Lasts);

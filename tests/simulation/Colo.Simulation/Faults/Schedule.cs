@@ -160,7 +160,7 @@ internal static class Schedule
         Add("kills beside a held primary", lostCaches, FaultKind.KilledInFlushBesideHeldPrimary, length, (35, 40));
         Add("kills beside a primary that is cut off", lostCaches, FaultKind.KilledInFlushBesideCutOffPrimary, length, (8, 20));
         Add("candidates beside a worse copy", lostCaches, FaultKind.CandidateDiesBesideWorseCopy, length, (0, 15));
-        Add("hung lineages", Profile.Of(seed).IsLatestWrite ? lostCaches / 2 : 0, FaultKind.LineageHangs, length, (0, 5));
+        Add("hung lineages", lostCaches / 2, FaultKind.LineageHangs, length, (0, 5));
         Add("records lost in a failover", Profile.Of(seed).KeepsLineage ? restores : 0, FaultKind.RecordLostInFailover, length, (0.2, 3));
         Add("shutdowns", stops, FaultKind.PrimaryShutDown, length, (0, 5));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;

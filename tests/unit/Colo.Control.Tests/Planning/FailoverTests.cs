@@ -16,6 +16,27 @@ public sealed class FailoverTests
         FailoverPolicy.Automatic(Given.Spec(), Given.Record(), restarted).Verdict.ShouldBe(FailoverVerdict.Allowed);
     }
 
+    [Theory]
+    [InlineData(VolumeMode.HighAvailability, 30, RecoveryPoint.LatestWrite)]
+    [InlineData(VolumeMode.HighAvailability, 0, RecoveryPoint.LastCheckpoint)]
+    [InlineData(VolumeMode.MicroCheckpoint, 30, RecoveryPoint.LastCheckpoint)]
+    [InlineData(VolumeMode.Colo, 30, RecoveryPoint.LastCheckpoint)]
+    public void A_slow_disk_discards_writes_only_if_the_checkpoint_may_match_a_VM(VolumeMode mode, int seconds, RecoveryPoint expected)
+    {
+        ReplicatedVolumeSpec spec = Given.Spec() with
+        {
+            Mode = mode,
+            Checkpoint = new() { Interval = Duration.FromSeconds(seconds) },
+            Failover = new() { RecoveryPoint = RecoveryPoint.LastCheckpoint },
+        };
+        VolumeAction Last(ObservedReplica primary) => Given.Plan(Given.Record(), primary, Given.Secondary(), spec).Actions[^1];
+        VolumeAction promote = new VolumeAction.Promote("node-b", 8, expected);
+
+        Last(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(promote);
+        Last(Given.Primary() with { PoolFailingFor = Given.Heartbeat }).ShouldBe(promote);
+        Last(Given.Silent("node-a", 60)).ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint));
+    }
+
     [Fact]
     public void A_user_who_accepts_a_loss_does_not_get_newer_data_than_the_last_checkpoint_unasked()
     {
