@@ -23,6 +23,11 @@ public sealed partial class PrimaryReplica
     private ITimer? peerTimeoutTimer;
     private long extendedPeerTimeoutTicks;
 
+    /// <summary>When a slow call to the local disk was last seen, or 0.</summary>
+    private long diskSlowAt;
+
+    private TimeSpan PeerCheckInterval => options.PeerTimeout / 4;
+
     private TimeSpan PeerTimeout => new(Math.Max(options.PeerTimeout.Ticks, Volatile.Read(ref extendedPeerTimeoutTicks)));
 
     /// <summary>For a shutdown. If a slow secondary became Stale then, no copy would be left to serve.</summary>
@@ -195,16 +200,28 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <exception cref="TimeoutException">The peer timeout has passed, including an extension that began during the wait.</exception>
+    /// <summary>
+    /// The time in which this disk is slow too does not count. A burst of writes delays both disks, and the guest would wait for this one
+    /// anyway. The link's own request timeout limits the wait.
+    /// </summary>
+    private bool IsPeerOverdue(TimeSpan unanswered) =>
+        unanswered >= PeerTimeout
+        && (Volatile.Read(ref diskSlowAt) is not (> 0 and var at) || time.GetElapsedTime(at) >= options.PeerTimeout);
+
+    /// <exception cref="TimeoutException">The secondary is overdue.</exception>
     private async Task<BlockStatus> WaitForPeerAsync(Task<BlockStatus> answer)
     {
-        try
+        TimeSpan waited = TimeSpan.Zero;
+        for (TimeSpan step = options.PeerTimeout; ; step = PeerCheckInterval)
         {
-            return await answer.WaitAsync(options.PeerTimeout, time);
-        }
-        catch (TimeoutException) when (PeerTimeout > options.PeerTimeout)
-        {
-            return await answer.WaitAsync(PeerTimeout - options.PeerTimeout, time);
+            try
+            {
+                return await answer.WaitAsync(step, time);
+            }
+            catch (TimeoutException) when (!IsPeerOverdue(waited + step))
+            {
+                waited += step;
+            }
         }
     }
 
@@ -213,9 +230,14 @@ public sealed partial class PrimaryReplica
     {
         // Send forwards that are stuck behind a hung local disk. They are not the secondary's fault.
         quorum.Remote?.Push();
+        if (quorum.OldestLocalCall() is { } started && time.GetElapsedTime(started) >= SlowDiskCall)
+        {
+            Volatile.Write(ref diskSlowAt, time.GetTimestamp());
+        }
+
         TimeSpan oldest =
             new[] { quorum.OldestForward(), CheckpointUnansweredFor(), Volatile.Read(ref resync)?.UnansweredFor() ?? TimeSpan.Zero }.Max();
-        if (oldest >= PeerTimeout)
+        if (IsPeerOverdue(oldest))
         {
             ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
         }

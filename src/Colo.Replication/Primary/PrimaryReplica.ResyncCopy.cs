@@ -30,6 +30,8 @@ public sealed partial class PrimaryReplica
         private readonly ReplicaLineage? lineage;
         private readonly bool isRecoveringLostCache;
         private readonly ResyncThrottle throttle;
+        private readonly ResyncWindow window;
+        private readonly SemaphoreSlim flushing = new(1);
         private readonly long totalBytes;
         private readonly PrimaryReplicaOptions options;
         private readonly TimeProvider time;
@@ -43,6 +45,7 @@ public sealed partial class PrimaryReplica
         private long unthrottledBytes;
         private List<BlockRange> copied = [];
         private long copiedBytes;
+        private long unflushedDataBytes;
         private string? failure;
         private string? unreadable;
         private BlockRange? unrecovered;
@@ -56,6 +59,7 @@ public sealed partial class PrimaryReplica
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
+            window = new ResyncWindow(options.ResyncChunkBytes, options.ResyncSettleBytes, options.PeerTimeout);
             startedAt = time.GetTimestamp();
             started = time.GetUtcNow();
             Progress = Measure(ResyncState.Copying);
@@ -214,29 +218,60 @@ public sealed partial class PrimaryReplica
                 return;
             }
 
-            List<BlockRange> batch;
             lock (counting)
             {
                 copied.Add(chunk);
                 copiedBytes += chunk.Length;
-                if (copiedBytes < options.ResyncSettleBytes)
+                if (!IsBatchFull())
                 {
                     return;
                 }
-
-                (batch, copied, copiedBytes) = (copied, [], 0);
             }
 
-            BlockStatus flushed = await attachment.Link.FlushAsync();
-            if (flushed != BlockStatus.Ok)
+            // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
+            if (await FlushBatchAsync() is { } batch && await local.FlushAsync() == BlockStatus.Ok
+                && await primary.TryStoreSyncPointAsync(attachment))
             {
-                HasFailedFlush = true;
-                Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
-            }
-            else if (await local.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(attachment))
-            {
-                // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
                 lineage.Copied(attachment.Number, batch);
+            }
+        }
+
+        private bool IsBatchFull() => copiedBytes >= options.ResyncSettleBytes || Volatile.Read(ref unflushedDataBytes) >= window.Bytes;
+
+        /// <summary>Waits for the flush of the former batch first, which limits the unflushed data on the secondary.</summary>
+        /// <returns>The flushed chunks. Null after a failure, or if another worker has taken them.</returns>
+        private async ValueTask<List<BlockRange>?> FlushBatchAsync()
+        {
+            await flushing.WaitAsync();
+            try
+            {
+                List<BlockRange> batch;
+                long dataBytes;
+                lock (counting)
+                {
+                    if (failure is not null || !IsBatchFull())
+                    {
+                        return null;
+                    }
+
+                    (batch, copied, copiedBytes, dataBytes) = (copied, [], 0, Interlocked.Exchange(ref unflushedDataBytes, 0));
+                }
+
+                long began = time.GetTimestamp();
+                BlockStatus flushed = await attachment.Link.FlushAsync();
+                if (flushed != BlockStatus.Ok)
+                {
+                    HasFailedFlush = true;
+                    Fail(flushed, $"a flush of the secondary during the copy: {flushed}");
+                    return null;
+                }
+
+                window.Flushed(dataBytes, time.GetElapsedTime(began));
+                return batch;
+            }
+            finally
+            {
+                flushing.Release();
             }
         }
 
@@ -404,6 +439,7 @@ public sealed partial class PrimaryReplica
                 }
 
                 Interlocked.Add(ref unthrottledBytes, length);
+                Interlocked.Add(ref unflushedDataBytes, length);
             }
 
             return true;

@@ -250,7 +250,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     private void Begin(bool isReopened)
     {
-        peerTimeoutTimer = time.CreateTimer(_ => CheckPeerTimeout(), null, options.PeerTimeout / 4, options.PeerTimeout / 4);
+        peerTimeoutTimer = time.CreateTimer(_ => CheckPeerTimeout(), null, PeerCheckInterval, PeerCheckInterval);
         tasks.Own(Task.Run(() => BeginTermAsync(isReopened)));
         tasks.Own(WatchRecordAsync(tasks.Closing));
         if (lineage is not null)

@@ -227,6 +227,12 @@ internal enum FaultKind
     /// <summary>The primary's agent is stopped in order, and stays away until a failover to the last checkpoint.</summary>
     PrimaryShutDown,
 
+    /// <summary>A full resync goes to a disk that caches writes much faster than it stores them.</summary>
+    ResyncToSlowDisk,
+
+    /// <summary>A flush takes longer than the peer timeout on both disks.</summary>
+    BothFlushesSlow,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

@@ -12,7 +12,7 @@ namespace Colo.Simulation.Faults;
 /// One fault that reverts a node, a disk's cache or the record to an older state. The product survives that only with the help of the
 /// other copy. So these faults run one by one, after the volume has recovered from all others.
 /// </summary>
-internal sealed class Revert(SimWorld world, Fault fault)
+internal sealed partial class Revert(SimWorld world, Fault fault)
 {
     /// <summary>Enough for the longest resync, and for the activity log to cool.</summary>
     private static readonly TimeSpan StepTimeout = TimeSpan.FromSeconds(40);
@@ -82,6 +82,8 @@ internal sealed class Revert(SimWorld world, Fault fault)
             FaultKind.LineageHangs => HangLineageAsync(),
             FaultKind.RecordLostInFailover => LoseRecordInFailoverAsync(),
             FaultKind.PrimaryShutDown => ShutDownPrimaryAsync(),
+            FaultKind.ResyncToSlowDisk => ResyncToSlowDiskAsync(),
+            FaultKind.BothFlushesSlow => SlowBothFlushesAsync(),
             _ => RevertNodeAsync(),
         });
     }

@@ -31,7 +31,7 @@ internal static class Schedule
         FaultKind.RecordRestoredInSwitchover, FaultKind.KilledInFailingFlush, FaultKind.FlushOfOtherVolumeFails,
         FaultKind.KilledInFlushBesidePowerLoss, FaultKind.KilledInFlushOfPromotion, FaultKind.KilledInFlushBesideHeldPrimary,
         FaultKind.KilledInFlushBesideCutOffPrimary, FaultKind.CandidateDiesBesideWorseCopy, FaultKind.LineageHangs,
-        FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown,
+        FaultKind.RecordLostInFailover, FaultKind.PrimaryShutDown, FaultKind.ResyncToSlowDisk, FaultKind.BothFlushesSlow,
     ];
 
     /// <summary>These have their own dice, so that adding one changes no other fault of any seed.</summary>
@@ -163,6 +163,8 @@ internal static class Schedule
         Add("hung lineages", lostCaches / 2, FaultKind.LineageHangs, length, (0, 5));
         Add("records lost in a failover", Profile.Of(seed).KeepsLineage ? restores : 0, FaultKind.RecordLostInFailover, length, (0.2, 3));
         Add("shutdowns", stops, FaultKind.PrimaryShutDown, length, (0, 5));
+        Add("resyncs to a slow disk", lostCaches, FaultKind.ResyncToSlowDisk, length, (0, 0));
+        Add("slow flushes", lostCaches, FaultKind.BothFlushesSlow, length, (3, 8));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)

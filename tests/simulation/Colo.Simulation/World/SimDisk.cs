@@ -16,6 +16,9 @@ internal sealed class DiskFaults
 
     public TimeSpan Slowness { get; set; }
 
+    /// <summary>The time that a flush of so many bytes takes, if that matters.</summary>
+    public Func<long, TimeSpan>? FlushTime { get; set; }
+
     public bool Hangs { get; set; }
 
     public bool LineageHangs { get; set; }
@@ -140,7 +143,7 @@ internal sealed class SimDisk : IBlockDevice
                 flushesInFlight--;
                 return Flush(sectors);
             },
-            least: TimeSpan.FromMicroseconds(100));
+            least: TimeSpan.FromMicroseconds(100) + (faults.FlushTime?.Invoke((long)sectors.Length * Medium.SectorBytes) ?? default));
     }
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue)
