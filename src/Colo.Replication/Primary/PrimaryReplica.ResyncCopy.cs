@@ -30,7 +30,7 @@ public sealed partial class PrimaryReplica
         private readonly ReplicaLineage? lineage;
         private readonly bool isRecoveringLostCache;
         private readonly ResyncThrottle throttle;
-        private readonly ResyncWindow window;
+        private readonly FlushWindow window;
         private readonly SemaphoreSlim flushing = new(1);
         private readonly long totalBytes;
         private readonly PrimaryReplicaOptions options;
@@ -59,7 +59,9 @@ public sealed partial class PrimaryReplica
             toCopy = attachment.ToCopy ?? throw new ArgumentException("there is nothing to copy", nameof(attachment));
             totalBytes = toCopy.SetBytes;
             throttle = new ResyncThrottle(() => primary.quorum.Requests, primary.resyncLimit, time);
-            window = new ResyncWindow(options.ResyncChunkBytes, options.ResyncSettleBytes, options.PeerTimeout);
+
+            // The next window is sent during a flush, so a guest's flush may wait for two. Half of the timeout is left as a margin.
+            window = new FlushWindow(options.ResyncChunkBytes, options.ResyncSettleBytes, options.PeerTimeout / 4);
             startedAt = time.GetTimestamp();
             started = time.GetUtcNow();
             Progress = Measure(ResyncState.Copying);
