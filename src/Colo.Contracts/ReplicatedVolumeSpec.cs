@@ -143,7 +143,7 @@ public sealed record FailoverSpec
 
     /// <summary>
     /// State of the disk after a failover. The default is LatestWrite in mode HighAvailability, and LastCheckpoint in the other modes.
-    /// In mode HighAvailability, a primary that is only slow is replaced at its latest write, unless checkpoint.interval is 0s.
+    /// In mode HighAvailability, a primary that is slow or was stopped is replaced at its latest write, unless checkpoint.interval is 0s.
     /// </summary>
     public RecoveryPoint? RecoveryPoint { get; init; }
 

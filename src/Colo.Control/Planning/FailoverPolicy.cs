@@ -106,11 +106,11 @@ public static class FailoverPolicy
     }
 
     /// <summary>
-    /// The spec for an automatic failover from this primary. One that still runs may only be slow, so its guest loses no write.
+    /// The spec for an automatic failover from this primary. If that was stopped in order or may only be slow, no write is discarded.
     /// That is not possible if the user may keep a VM's state for each checkpoint.
     /// </summary>
     internal static ReplicatedVolumeSpec SpecFor(ReplicatedVolumeSpec spec, ObservedReplica primary) =>
-        primary.Answers && (primary.Serves || primary.IsDiskHung) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint
+        (primary.Serves || primary.IsDiskHung || primary.StoppedGracefully) && ReplicaSettings.Of(spec).AllowsExtraCheckpoint
             ? spec with { Failover = spec.Failover with { RecoveryPoint = RecoveryPoint.LatestWrite } }
             : spec;
 

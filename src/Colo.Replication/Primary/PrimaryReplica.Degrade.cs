@@ -21,17 +21,20 @@ public sealed partial class PrimaryReplica
     internal const string DiskHung = "its disk does not answer";
 
     private ITimer? peerTimeoutTimer;
-    private long extendedPeerTimeoutTicks;
+    private long shutdownPeerTimeoutTicks;
 
     /// <summary>When a slow call to the local disk was last seen, or 0.</summary>
     private long diskSlowAt;
 
     private TimeSpan PeerCheckInterval => options.PeerTimeout / 4;
 
-    private TimeSpan PeerTimeout => new(Math.Max(options.PeerTimeout.Ticks, Volatile.Read(ref extendedPeerTimeoutTicks)));
+    private TimeSpan PeerTimeout =>
+        IsHandingOver ? new(Math.Max(options.PeerTimeout.Ticks, shutdownPeerTimeoutTicks)) : options.PeerTimeout;
 
-    /// <summary>For a shutdown. If a slow secondary became Stale then, no copy would be left to serve.</summary>
-    internal void ExtendPeerTimeout(TimeSpan timeout) => Volatile.Write(ref extendedPeerTimeoutTicks, timeout.Ticks);
+    /// <summary>The agent is stopping, and the secondary can take over. If it became Stale now, no copy would be left to serve.</summary>
+    private bool IsHandingOver => Volatile.Read(ref shutdownPeerTimeoutTicks) > 0 && IsRecordedInSync;
+
+    internal void BeginShutdown(TimeSpan peerTimeout) => Volatile.Write(ref shutdownPeerTimeoutTicks, peerTimeout.Ticks);
 
     /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
     /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once

@@ -32,7 +32,11 @@ public sealed partial class PrimaryReplica
         {
             await Task.Delay(options.AttachTimeout, time, tasks.Closing);
             await WaitForTakeoverAsync(ServeState.Waiting);
-            await StopWaitingAsync($"the secondary was not attached within {options.AttachTimeout}", BlockStatus.Shutdown, tasks.Closing);
+            if (!IsHandingOver)
+            {
+                string reason = $"the secondary was not attached within {options.AttachTimeout}";
+                await StopWaitingAsync(reason, BlockStatus.Shutdown, tasks.Closing);
+            }
         }
     }
 

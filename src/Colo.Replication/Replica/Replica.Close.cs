@@ -72,12 +72,11 @@ public sealed partial class Replica
 
     public async Task CloseAsync(string why, TimeSpan drain)
     {
-        if (primary?.Replica is { Record.SecondaryState: SecondaryState.InSync } source)
+        await SerialAsync(() =>
         {
-            source.ExtendPeerTimeout(drain * PeerShareOfDrain);
-        }
-
-        await SerialAsync(() => CloseLockedAsync(why, drain, takesCheckpoint: Spec is { Settings.AllowsExtraCheckpoint: true }));
+            primary?.Replica.BeginShutdown(drain * PeerShareOfDrain);
+            return CloseLockedAsync(why, drain, takesCheckpoint: Spec is { Settings.AllowsExtraCheckpoint: true });
+        });
         await background;
     }
 

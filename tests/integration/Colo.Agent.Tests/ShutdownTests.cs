@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -36,6 +37,24 @@ public class ShutdownTests
         await pair.B.SignalAsync("CONT");
 
         (await stopped).ShouldBe(0);
+        pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
+    }
+
+    [Fact]
+    public async Task A_primary_that_is_stopped_before_it_has_attached_its_secondary_does_not_record_it_as_stale()
+    {
+        await using AgentPair pair = await StartAsync("--peer-timeout", "10s", "--shutdown-timeout", "12s");
+        string uid = await pair.CreateAsync("v");
+        await pair.A.TerminateAsync();
+        await pair.B.TerminateAsync();
+        await pair.A.StartAsync();
+        await using RunningTool guest = RunningTool.Start(
+            "stdbuf", ["-oL", "qemu-io", "-f", "raw", "-c", "length", "-c", "write 0 4k", pair.A.GuestUri(uid)]);
+        await Eventually.TrueAsync(() => guest.Output.Contains("16 MiB", StringComparison.Ordinal), "the guest is connected");
+        (await pair.A.StatusAsync(uid)).Suspended.ShouldBeTrue();
+
+        (await pair.A.TerminateAsync()).ShouldBe(0);
+
         pair.Record(uid).SecondaryState.ShouldBe(SecondaryState.InSync);
     }
 

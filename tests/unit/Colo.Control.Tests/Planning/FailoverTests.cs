@@ -21,7 +21,7 @@ public sealed class FailoverTests
     [InlineData(VolumeMode.HighAvailability, 0, RecoveryPoint.LastCheckpoint)]
     [InlineData(VolumeMode.MicroCheckpoint, 30, RecoveryPoint.LastCheckpoint)]
     [InlineData(VolumeMode.Colo, 30, RecoveryPoint.LastCheckpoint)]
-    public void A_slow_disk_discards_writes_only_if_the_checkpoint_may_match_a_VM(VolumeMode mode, int seconds, RecoveryPoint expected)
+    public void A_slow_or_stopped_primary_loses_writes_only_to_match_a_VM(VolumeMode mode, int seconds, RecoveryPoint expected)
     {
         ReplicatedVolumeSpec spec = Given.Spec() with
         {
@@ -34,6 +34,7 @@ public sealed class FailoverTests
 
         Last(Given.Primary(stage: ReplicaState.Faulted) with { IsDiskHung = true }).ShouldBe(promote);
         Last(Given.Primary() with { PoolFailingFor = Given.Heartbeat }).ShouldBe(promote);
+        Last(Given.Silent("node-a", 60) with { StoppedGracefully = true }).ShouldBe(promote);
         Last(Given.Silent("node-a", 60)).ShouldBe(new VolumeAction.Promote("node-b", 8, RecoveryPoint.LastCheckpoint));
     }
 
