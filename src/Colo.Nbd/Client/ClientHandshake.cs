@@ -338,6 +338,10 @@ internal sealed class HandshakeDeadline : IDisposable
         try
         {
             T result = handshake();
+
+            // A cancellation may have aborted the transport after the last reply. A later one must not do that.
+            Dispose();
+            cancellationToken.ThrowIfCancellationRequested();
             return expired ? throw Expired(inner: null) : result;
         }
         catch (Exception e) when (cancellationToken.IsCancellationRequested && e is not OperationCanceledException)

@@ -117,7 +117,8 @@ internal sealed class LocalVmUnderTest : IAsyncDisposable
     public async Task<string> RunAsync(params string[] arguments)
     {
         await using RunningTool tool = Start(arguments);
-        return (await tool.WaitAsync()).EnsureSuccess();
+        ToolResult result = await tool.WaitAsync();
+        return (result.ExitCode == 0 ? result : result with { Error = $"{result.Error}\n{Logs()}" }).EnsureSuccess();
     }
 
     public string Logs() => string.Join('\n', LocalState.NodeNames.Select(layout.VmLog).Prepend(layout.ControlLog)

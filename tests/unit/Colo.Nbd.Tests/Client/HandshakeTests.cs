@@ -262,6 +262,16 @@ public class HandshakeTests
     }
 
     [Fact]
+    public async Task A_cancellation_at_the_end_of_the_handshake_does_not_yield_a_closed_connection()
+    {
+        using CancellationTokenSource cancellation = new();
+        await using ScriptedServer server = new(new ScriptedExport(), connection => Task.Delay(Timeout.Infinite, connection.Stop));
+        NbdClientOptions options = server.Options with { TimeProvider = new CancelWhenTimerStops(cancellation) };
+
+        await Should.ThrowAsync<OperationCanceledException>(() => NbdClientDevice.ConnectAsync(options, cancellation.Token));
+    }
+
+    [Fact]
     public async Task A_server_that_disconnects_in_the_handshake_is_reported_as_unreachable()
     {
         await using ScriptedServer server = AfterGreeting(connection => connection.ReadOptionAsync());
@@ -279,4 +289,16 @@ public class HandshakeTests
 
     private static Task<NbdClientException> FailAsync(ScriptedServer server) =>
         Should.ThrowAsync<NbdClientException>(() => server.ConnectAsync());
+
+    /// <summary>The client stops the handshake's timer just after the last reply.</summary>
+    private sealed class CancelWhenTimerStops(CancellationTokenSource cancellation) : TimeProvider, ITimer
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) => this;
+
+        public bool Change(TimeSpan dueTime, TimeSpan period) => true;
+
+        public void Dispose() => cancellation.Cancel();
+
+        public ValueTask DisposeAsync() => new(cancellation.CancelAsync());
+    }
 }
