@@ -1,7 +1,6 @@
 using System.Security.Cryptography;
 using Colo.Blocks;
 using Colo.Contracts;
-using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
@@ -16,20 +15,12 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     /// <summary>NBD has 32 bits for the length of a query for extents.</summary>
     private const int QueryBytes = 1 << 30;
 
-    /// <summary>A larger window would save no time worth mentioning.</summary>
-    private const int MaxUnflushedBytes = 64 << 20;
-
-    /// <summary>A third of the default peer timeout.</summary>
-    private static readonly TimeSpan TargetFlushTime = TimeSpan.FromSeconds(1);
-
     /// <summary>Each save costs a flush and a write to the API server.</summary>
     private static readonly TimeSpan SaveInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Not every server shows that its content has changed, so rejected content is fetched again after this time.</summary>
     private static readonly TimeSpan RejectionMemory = TimeSpan.FromHours(1);
 
-    private readonly FlushWindow window = new(ChunkBytes, MaxUnflushedBytes, TargetFlushTime);
-    private long unflushedBytes;
     private VolumeFill saved = new();
     private long? savedAt;
     private string content = "";
@@ -41,6 +32,10 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     public long LengthBytes => disk.LengthBytes;
 
     public bool HasChecksum => request.Checksum.Length > 0;
+
+    public TimeProvider Time => time;
+
+    private FlushPacer Pacer => field ??= new(async () => Require(await disk.FlushAsync()), time);
 
     /// <summary>False if the record no longer assigns this fill to this primary.</summary>
     public async Task<bool> IsWantedAsync(CancellationToken token)
@@ -105,7 +100,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
             token.ThrowIfCancellationRequested();
             Require(end > start ? await disk.WriteAsync(offsetBytes + start, chunk[start..end]) : BlockStatus.Ok);
-            unflushedBytes += end - start;
+            await Pacer.WroteAsync(end - start);
         }
 
         Show(FillStep.Copying, offsetBytes + chunk.Length, totalBytes);
@@ -113,15 +108,11 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
         {
             await SaveProgressAsync(offsetBytes + chunk.Length, token);
         }
-        else if (unflushedBytes >= window.Bytes)
-        {
-            await FlushAsync();
-        }
     }
 
     public async Task SaveProgressAsync(long offsetBytes, CancellationToken token)
     {
-        await FlushAsync();
+        await Pacer.FlushAsync();
         await SaveAsync(saved with { Bytes = offsetBytes }, token);
         savedAt = time.GetTimestamp();
     }
@@ -194,7 +185,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     public async Task FinishAsync(CancellationToken token)
     {
-        await FlushAsync();
+        await Pacer.FlushAsync();
         await SaveAsync(saved with { State = FillState.Copied, Bytes = LengthBytes }, token);
     }
 
@@ -205,14 +196,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
     {
         rejected = failure.RejectsContent ? (content, failure, time.GetTimestamp()) : rejected;
         Show(failure.Step, report.DoneBytes, report.TotalBytes, failure.Message);
-    }
-
-    private async Task FlushAsync()
-    {
-        long began = time.GetTimestamp();
-        Require(await disk.FlushAsync());
-        window.Flushed(unflushedBytes, time.GetElapsedTime(began));
-        unflushedBytes = 0;
     }
 
     private async Task SaveAsync(VolumeFill next, CancellationToken token)

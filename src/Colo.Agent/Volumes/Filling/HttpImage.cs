@@ -107,9 +107,10 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
     {
         DiskCache cache = DiskCache.Of(path);
         long failedFlushes = cache.FailedFlushes;
+        FlushPacer pacer = new(() => FileThread.RunAsync(Flush), target.Time);
         try
         {
-            return await DownloadAsync(probe, file, token);
+            return await DownloadAsync(probe, file, pacer, token);
         }
         finally
         {
@@ -120,16 +121,18 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
             }
             else
             {
-                await FileThread.RunAsync(() =>
-                {
-                    FileSync.Flush(file, path);
-                    cache.RequireNoFailureSince(failedFlushes, path);
-                });
+                await pacer.FlushAsync();
             }
+        }
+
+        void Flush()
+        {
+            FileSync.Flush(file, path);
+            cache.RequireNoFailureSince(failedFlushes, path);
         }
     }
 
-    private async Task<long> DownloadAsync(HttpDownload probe, SafeFileHandle file, CancellationToken token)
+    private async Task<long> DownloadAsync(HttpDownload probe, SafeFileHandle file, FlushPacer pacer, CancellationToken token)
     {
         using HttpDownload download = await ResumeAsync(probe, RandomAccess.GetLength(file), token);
         RandomAccess.SetLength(file, download.OffsetBytes);
@@ -144,6 +147,7 @@ internal sealed class HttpImage(FillTarget target, Uri url, FillablePrimary prim
             }
 
             await RandomAccess.WriteAsync(file, chunk, download.OffsetBytes - chunk.Length, token);
+            await pacer.WroteAsync(chunk.Length);
             target.Show(FillStep.Downloading, download.OffsetBytes, probe.LengthBytes ?? 0);
         }
 

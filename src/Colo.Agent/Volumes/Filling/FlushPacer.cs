@@ -1,0 +1,26 @@
+using Colo.Replication;
+
+namespace Colo.Agent.Volumes;
+
+/// <summary>Flushes a fill's writes whenever they reach the <see cref="FlushWindow"/>. One call at a time.</summary>
+internal sealed class FlushPacer(Func<Task> flushAsync, TimeProvider time)
+{
+    /// <summary>Even a fast disk then spends most of a flush on the data.</summary>
+    private const int MaxUnflushedBytes = 64 << 20;
+
+    /// <summary>A third of the default peer timeout.</summary>
+    private static readonly TimeSpan TargetFlushTime = TimeSpan.FromSeconds(1);
+
+    private readonly FlushWindow window = new(FillTarget.ChunkBytes, MaxUnflushedBytes, TargetFlushTime);
+    private long unflushedBytes;
+
+    public Task WroteAsync(long bytes) => (unflushedBytes += bytes) >= window.Bytes ? FlushAsync() : Task.CompletedTask;
+
+    public async Task FlushAsync()
+    {
+        long began = time.GetTimestamp();
+        await flushAsync();
+        window.Flushed(unflushedBytes, time.GetElapsedTime(began));
+        unflushedBytes = 0;
+    }
+}
