@@ -122,6 +122,15 @@ internal static class RecordRecovery
             return Search(input, $"{reason}. {found}");
         }
 
+        if (!primary.Serves && input.KnownRecord is { } restored && input.Replica(restored.Primary) is { Serves: true } resumed
+            && resumed.IsNewerThan(primary) && Rebuild.Descends(resumed, primary))
+        {
+            // The higher term has no write of its own. A record that named its primary would stop the only current copy.
+            return Wait(input,
+                $"{reason}. {primary.Node} was promoted but has never served, so {resumed.Node} has the newest copy. "
+                + $"`{input.ForcedFailoverCommand}` keeps that copy and resyncs the other. Restart the guests and pods afterwards");
+        }
+
         if (!ReportTrust.MayBePrimary(input, primary.Node) || (secondary is not null && !ReportTrust.MayBeNamed(input, secondary.Node)))
         {
             return RequireConsent(input, primary, secondary);

@@ -310,6 +310,25 @@ public sealed class RecordRecoveryTests
         Given.Plan(restored, fenced, candidate with { HighestTerm = 8 }).Actions.ShouldBeEmpty();
     }
 
+    [Fact]
+    public void A_promoted_copy_that_never_served_is_not_recommended_over_a_former_primary_that_serves_again()
+    {
+        VolumeRecord restored = Given.Record(SecondaryState.Stale) with { RecordId = "r1", Revision = 12 };
+        ObservedReplica resumed =
+            Primary with { State = ReplicaState.Degraded, Connected = false, Content = "g2", FormerContents = ["g1"] };
+        ObservedReplica promoted = Secondary with
+        {
+            Role = Role.Primary, State = ReplicaState.WaitingArbiter, Term = 8, HighestTerm = 8, Connected = false, Content = "g1",
+        };
+        VolumeInput input = Given.Input(restored, resumed, promoted);
+        VolumeIntent force = new() { Failover = new FailoverRequest(7, null, Given.Uid, AcceptDataLoss: true) };
+
+        VolumePlanner.Plan(input).Message.ShouldContain("node-a has the newest copy");
+        VolumePlanner.Plan(input with { Intent = force }).Actions.OfType<VolumeAction.ReplaceRecord>().Single().Next.Primary
+            .ShouldBe("node-a");
+        Given.Plan(restored, resumed, promoted with { Content = "g3" }).Message.ShouldContain("node-b reports the newest copy");
+    }
+
     private static VolumeRecord Replaced(VolumeInput input) =>
         VolumePlanner.Plan(input).Actions.ShouldHaveSingleItem().ShouldBeOfType<VolumeAction.ReplaceRecord>().Next;
 
