@@ -311,7 +311,7 @@ public sealed class RecordRecoveryTests
     }
 
     [Fact]
-    public void A_promoted_copy_that_never_served_is_not_recommended_over_a_former_primary_that_serves_again()
+    public void The_status_recommends_the_serving_primary_if_the_promoted_copy_has_no_writes()
     {
         VolumeRecord restored = Given.Record(SecondaryState.Stale) with { RecordId = "r1", Revision = 12 };
         ObservedReplica resumed =
