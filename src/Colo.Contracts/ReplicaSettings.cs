@@ -40,7 +40,7 @@ public sealed record ReplicaSettings
     /// <summary>Identifies <see cref="Json"/>. The agent reports it, so that the operator knows whether to resend.</summary>
     public string Hash { get; private init; } = "";
 
-    /// <summary>If not, the user may keep a VM's state for each checkpoint. A later disk content would match no such state.</summary>
+    /// <summary>False if the user may save a VM's state at each checkpoint. An extra checkpoint would match no saved state.</summary>
     public bool AllowsExtraCheckpoint => Mode == VolumeMode.HighAvailability && Checkpoint.Interval is null or { Value.Ticks: > 0 };
 
     private static IEnumerable<SpecField> Sections =>

@@ -5,7 +5,7 @@ namespace Colo.Replication;
 
 public sealed partial class Replica
 {
-    /// <summary>A shutdown waits this long for a slow secondary. The rest is for recording Stale and closing the files.</summary>
+    /// <summary>The share of the drain time that a shutdown waits for a slow secondary. Closing the files needs the rest.</summary>
     private const double PeerShareOfDrain = 0.75;
 
     public Task ReleaseAsync(long term, CancellationToken token) => SerialAsync(

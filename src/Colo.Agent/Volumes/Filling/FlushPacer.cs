@@ -5,7 +5,7 @@ namespace Colo.Agent.Volumes;
 /// <summary>Flushes a fill's writes whenever they reach the <see cref="FlushWindow"/>. One call at a time.</summary>
 internal sealed class FlushPacer(Func<Task> flushAsync, TimeProvider time)
 {
-    /// <summary>Even a fast disk then spends most of a flush on the data.</summary>
+    /// <summary>At this size, the fixed cost of a flush is small even on a fast disk.</summary>
     private const int MaxUnflushedBytes = 64 << 20;
 
     /// <summary>A third of the default peer timeout.</summary>
