@@ -71,7 +71,8 @@ public class HungDiskTests
 
         Task promotion = pair.B.Client.StopAsync(new StopRequest { Volume = Ref(uid, term), Failover = true }).ResponseAsync;
 
-        await Eventually.TrueAsync(async () => (await pair.B.StatusAsync(uid)).HighestTerm == term, "b reports the new term");
+        await Eventually.TrueAsync(() => pair.DiskOfB.IsHanging, "the promotion waits for the disk");
+        (await pair.B.StatusAsync(uid)).HighestTerm.ShouldBe(term);
         (await pair.B.StatusAsync(uid)).Role.ShouldBe(Role.Secondary);
         pair.DiskOfB.Heal();
         await promotion;

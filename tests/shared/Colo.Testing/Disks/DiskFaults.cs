@@ -5,6 +5,12 @@ internal sealed class DiskFaults : IDisposable
 {
     private readonly ManualResetEventSlim answers = new(initialState: true);
 
+    /// <summary>Prevents that a request begins a hang after <see cref="GoOn"/> has returned. Nothing would end that hang.</summary>
+    private readonly Lock gate = new();
+    private Func<int, bool>? hangsAtFile;
+
+    public bool IsHanging => !answers.IsSet;
+
     /// <summary>Fails every request with EIO.</summary>
     public bool Fails { get; set; }
 
@@ -23,14 +29,17 @@ internal sealed class DiskFaults : IDisposable
     /// <summary>No request is answered.</summary>
     public void Hang() => answers.Reset();
 
-    /// <summary>Also holds the request that is being served.</summary>
-    public void HangNow()
-    {
-        Hang();
-        answers.Wait();
-    }
+    /// <summary>Begins to hang at the first read, write or flush of a file whose descriptor matches.</summary>
+    public void HangAt(Func<int, bool> matches) => hangsAtFile = matches;
 
-    public void GoOn() => answers.Set();
+    public void GoOn()
+    {
+        lock (gate)
+        {
+            hangsAtFile = null;
+            answers.Set();
+        }
+    }
 
     /// <returns>0, or the errno that fails the request.</returns>
     public int Meet(FuseOpcode opcode, int descriptor)
@@ -40,6 +49,15 @@ internal sealed class DiskFaults : IDisposable
             return 0;
         }
 
+        bool isFileAccess = opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync;
+        lock (gate)
+        {
+            if (isFileAccess && hangsAtFile?.Invoke(descriptor) == true)
+            {
+                Hang();
+            }
+        }
+
         answers.Wait();
         bool fails = Fails || opcode switch
         {
@@ -47,7 +65,7 @@ internal sealed class DiskFaults : IDisposable
             FuseOpcode.FsyncDirectory => FailsFlushes,
             _ => false,
         };
-        fails |= opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Fsync && FailsFile?.Invoke(opcode, descriptor) == true;
+        fails |= isFileAccess && FailsFile?.Invoke(opcode, descriptor) == true;
         return fails ? Posix.EIO : IsReadOnly && opcode == FuseOpcode.Write ? Posix.EROFS : 0;
     }
 

@@ -32,6 +32,8 @@ public sealed class FaultyDisk : IAsyncDisposable
     /// <summary>Set if the file system itself crashed. That is a bug of the test, not of the product.</summary>
     public string? Crash => mount?.Crash;
 
+    public bool IsHanging => faults.IsHanging;
+
     private string Ballast => Path.Combine(Below, "ballast");
 
     /// <param name="root">The node's directory.</param>
@@ -143,15 +145,7 @@ public sealed class FaultyDisk : IAsyncDisposable
     }
 
     /// <summary>Begins to hang at the first access to a file whose name starts with the prefix. <see cref="Heal"/> ends that.</summary>
-    public void HangAtFileNamed(string prefix) => FailFiles((_, file) =>
-    {
-        if (IsNamed(file, prefix))
-        {
-            faults.HangNow();
-        }
-
-        return false;
-    });
+    public void HangAtFileNamed(string prefix) => faults.HangAt(file => IsNamed(file, prefix));
 
     /// <summary>Requests wait for most of the time.</summary>
     public Task<Func<Task>> SlowAsync()
