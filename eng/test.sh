@@ -16,6 +16,8 @@ export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=0x4000 DOTNET_EnableWrite
 export DOTNET_EnableDiagnostics=0 GOGC=400
 # Detects a hang. It is far above what the slowest project needs on a busy two-core machine.
 limit_seconds=${TEST_TIMEOUT_SECONDS:-2400}
+# A hung test fails early enough for the rest of its project to finish.
+export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=2700 repeat_seconds=600
 # These start first, so that none of them runs alone at the end.

@@ -1,0 +1,29 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+
+namespace Colo.Testing;
+
+/// <summary>
+/// Limits the time of each test, so that a hung test fails under its own name and the others still report their results.
+/// Directory.Build.props makes [Fact] and [Theory] refer to the attributes in here.
+/// </summary>
+internal static class TimeLimit
+{
+    /// <summary>eng/test.sh sets the variable. Without it, a test has no limit.</summary>
+    private static readonly int Milliseconds =
+        1000 * int.Parse(Environment.GetEnvironmentVariable("COLO_SECONDS_PER_TEST") ?? "0", CultureInfo.InvariantCulture);
+
+    [AttributeUsage(AttributeTargets.Method)]
+    internal sealed class FactAttribute : Xunit.FactAttribute
+    {
+        public FactAttribute([CallerFilePath] string? sourceFilePath = null, [CallerLineNumber] int sourceLineNumber = -1)
+            : base(sourceFilePath, sourceLineNumber) => Timeout = Milliseconds;
+    }
+
+    [AttributeUsage(AttributeTargets.Method)]
+    internal sealed class TheoryAttribute : Xunit.TheoryAttribute
+    {
+        public TheoryAttribute([CallerFilePath] string? sourceFilePath = null, [CallerLineNumber] int sourceLineNumber = -1)
+            : base(sourceFilePath, sourceLineNumber) => Timeout = Milliseconds;
+    }
+}
