@@ -107,6 +107,9 @@ public sealed class GuestEndpointTests(FrontNodes nodes) : IClassFixture<FrontNo
         try
         {
             await RestartAAsync(clock: null);
+
+            // Otherwise the write would wait for the whole peer timeout.
+            await nodes.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
             await using NbdClientDevice successor = await NbdClient.ConnectAsync(UriOn("a", uid));
             (await successor.FillAsync(0xbb)).ShouldBe(BlockStatus.Ok);
         }
