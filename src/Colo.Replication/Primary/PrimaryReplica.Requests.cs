@@ -43,6 +43,11 @@ public sealed partial class PrimaryReplica
             return new(refused);
         }
 
+        if (!pacer.TryAdmit(source.Length, out Task? flush))
+        {
+            return WriteAfterFlushAsync(flush, guest, offsetBytes, source, flags);
+        }
+
         NoteGuestWrite();
         if (!gate.TryEnter())
         {

@@ -16,6 +16,9 @@ public sealed partial class PrimaryReplica
         /// <summary>Up to this size, a query for holes costs more than reading the zeroes.</summary>
         private const int SmallBytes = 64 << 10;
 
+        /// <summary>A chunk with many holes is copied in parts of so many writes, so that it cannot exceed the flush window.</summary>
+        private const int PiecesPerPart = 8;
+
         /// <summary>A chunk with a bad sector is copied in such pieces, so that only one piece is taken from the secondary.</summary>
         private const int GrainBytes = 4096;
 
@@ -45,7 +48,7 @@ public sealed partial class PrimaryReplica
         private long unthrottledBytes;
         private List<BlockRange> copied = [];
         private long copiedBytes;
-        private long unflushedDataBytes;
+        private WriteTotal unflushed;
         private string? failure;
         private string? unreadable;
         private BlockRange? unrecovered;
@@ -120,20 +123,33 @@ public sealed partial class PrimaryReplica
             attachment.ResyncEnded.TrySetResult();
         }
 
-        public async ValueTask<bool> CopyAsync(BlockRange range)
+        /// <summary>During a recopy, fetches a range that a guest waits for.</summary>
+        public async ValueTask<bool> CopyAsync(BlockRange range) => await CopyPartAsync(range, findsHoles: false) is not null;
+
+        /// <summary>Copies the range or its first part. Returns what was copied, or null after a failure.</summary>
+        private async ValueTask<BlockRange?> CopyPartAsync(BlockRange range, bool findsHoles)
         {
             await primary.gate.EnterAsync();
             try
             {
                 using RangeLock.Held held = await primary.inFlight.AcquireAsync(range);
-                if (attachment.Stopped.IsCancellationRequested
-                    || !await (attachment.Mode == AttachMode.Recopy ? FetchAsync(range) : CopyPiecesAsync(range)))
+                if (attachment.Stopped.IsCancellationRequested)
                 {
-                    return false;
+                    return null;
+                }
+
+                if (attachment.Mode != AttachMode.Recopy)
+                {
+                    return await CopyPiecesAsync(findsHoles ? await FindPiecesAsync(range) : [new(range, ExtentKind.Data)]);
+                }
+
+                if (!await FetchAsync(range))
+                {
+                    return null;
                 }
 
                 attachment.InDoubt?.Clear(range);
-                return true;
+                return range;
             }
             finally
             {
@@ -186,17 +202,9 @@ public sealed partial class PrimaryReplica
             while (failure is null && TakeChunk(out BlockRange chunk))
             {
                 long began = time.GetTimestamp();
-                for (TimeSpan pause = FirstReadPause; !await CopyAsync(chunk); pause = Longer(pause))
+                if (!await CopyChunkAsync(chunk))
                 {
-                    if (failure is not null || attachment.Stopped.IsCancellationRequested)
-                    {
-                        return;
-                    }
-
-                    // The only copy of this chunk is unreadable. The other workers continue. A guest write to
-                    // the sector makes it readable.
-                    Publish(ResyncState.Copying);
-                    await Task.Delay(pause, time, attachment.Stopped);
+                    return;
                 }
 
                 lock (counting)
@@ -212,8 +220,37 @@ public sealed partial class PrimaryReplica
             }
         }
 
+        private async ValueTask<bool> CopyChunkAsync(BlockRange chunk)
+        {
+            BlockRange rest = chunk;
+            TimeSpan pause = FirstReadPause;
+            while (failure is null && !attachment.Stopped.IsCancellationRequested)
+            {
+                if (await CopyPartAsync(rest, findsHoles: chunk.Length > SmallBytes) is { } part)
+                {
+                    rest = BlockRange.FromTo(part.End, chunk.End);
+                    if (rest.IsEmpty)
+                    {
+                        return true;
+                    }
+
+                    await SettleAsync(chunk: null);
+                }
+                else if (failure is null && !attachment.Stopped.IsCancellationRequested)
+                {
+                    // The only copy of this part is unreadable. The other workers continue. A guest write to the sector makes it readable.
+                    Publish(ResyncState.Copying);
+                    await Task.Delay(pause, time, attachment.Stopped);
+                    pause = Longer(pause);
+                }
+            }
+
+            return false;
+        }
+
         /// <summary>Clears the bits of copied chunks in batches, after a flush of both disks that started after their copy.</summary>
-        private async ValueTask SettleAsync(BlockRange chunk)
+        /// <param name="chunk">The chunk that was just completed, if any.</param>
+        private async ValueTask SettleAsync(BlockRange? chunk)
         {
             if (lineage is null)
             {
@@ -222,8 +259,12 @@ public sealed partial class PrimaryReplica
 
             lock (counting)
             {
-                copied.Add(chunk);
-                copiedBytes += chunk.Length;
+                if (chunk is { } complete)
+                {
+                    copied.Add(complete);
+                    copiedBytes += complete.Length;
+                }
+
                 if (!IsBatchFull())
                 {
                     return;
@@ -231,14 +272,22 @@ public sealed partial class PrimaryReplica
             }
 
             // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
-            if (await FlushBatchAsync() is { } batch && await local.FlushAsync() == BlockStatus.Ok
+            if (await FlushBatchAsync() is { Count: > 0 } batch && await local.FlushAsync() == BlockStatus.Ok
                 && await primary.TryStoreSyncPointAsync(attachment))
             {
                 lineage.Copied(attachment.Number, batch);
             }
         }
 
-        private bool IsBatchFull() => copiedBytes >= options.ResyncSettleBytes || Volatile.Read(ref unflushedDataBytes) >= window.Bytes;
+        private bool IsBatchFull() => copiedBytes >= options.ResyncSettleBytes || window.IsFilledBy(unflushed);
+
+        private void NoteUnflushed(int dataBytes)
+        {
+            lock (counting)
+            {
+                unflushed = unflushed.Add(dataBytes);
+            }
+        }
 
         /// <summary>Waits for the flush of the former batch first, which limits the unflushed data on the secondary.</summary>
         /// <returns>The flushed chunks. Null after a failure, or if another worker has taken them.</returns>
@@ -248,7 +297,7 @@ public sealed partial class PrimaryReplica
             try
             {
                 List<BlockRange> batch;
-                long dataBytes;
+                WriteTotal written;
                 lock (counting)
                 {
                     if (failure is not null || !IsBatchFull())
@@ -256,7 +305,7 @@ public sealed partial class PrimaryReplica
                         return null;
                     }
 
-                    (batch, copied, copiedBytes, dataBytes) = (copied, [], 0, Interlocked.Exchange(ref unflushedDataBytes, 0));
+                    (batch, copied, copiedBytes, written, unflushed) = (copied, [], 0, unflushed, default);
                 }
 
                 long began = time.GetTimestamp();
@@ -268,7 +317,11 @@ public sealed partial class PrimaryReplica
                     return null;
                 }
 
-                window.Flushed(dataBytes, time.GetElapsedTime(began));
+                lock (counting)
+                {
+                    window.Flushed(written, time.GetElapsedTime(began));
+                }
+
                 return batch;
             }
             finally
@@ -361,34 +414,26 @@ public sealed partial class PrimaryReplica
             return true;
         }
 
-        private async ValueTask<bool> CopyPiecesAsync(BlockRange range)
+        /// <summary>Even small holes stay holes. Otherwise the copy could need more space than its source, and never complete.</summary>
+        private async ValueTask<List<BlockExtent>> FindPiecesAsync(BlockRange range)
         {
-            if (range.Length <= SmallBytes)
-            {
-                return await CopyPieceAsync(new(range, ExtentKind.Data));
-            }
-
-            // Even small holes stay holes. Otherwise the copy could need more space than its source, and never complete.
             List<BlockExtent> pieces = [];
-            if (await local.GetExtentsAsync(range, pieces) != BlockStatus.Ok)
-            {
-                pieces = [new(range, ExtentKind.Data)];
-            }
+            return await local.GetExtentsAsync(range, pieces, PiecesPerPart) == BlockStatus.Ok && pieces.Count > 0
+                ? pieces
+                : [new(range, ExtentKind.Data)];
+        }
 
-            long from = range.Offset;
+        private async ValueTask<BlockRange?> CopyPiecesAsync(List<BlockExtent> pieces)
+        {
             foreach (BlockExtent piece in pieces)
             {
                 if (!await CopyPieceAsync(piece))
                 {
-                    return false;
+                    return null;
                 }
-
-                from = piece.Range.End;
             }
 
-            // A device may report only the start of the range.
-            BlockRange rest = BlockRange.FromTo(from, range.End);
-            return rest.IsEmpty || await CopyPieceAsync(new(rest, ExtentKind.Data));
+            return BlockRange.FromTo(pieces[0].Range.Offset, pieces[^1].Range.End);
         }
 
         private async ValueTask<bool> CopyPieceAsync(BlockExtent piece)
@@ -441,7 +486,7 @@ public sealed partial class PrimaryReplica
                 }
 
                 Interlocked.Add(ref unthrottledBytes, length);
-                Interlocked.Add(ref unflushedDataBytes, length);
+                NoteUnflushed(length);
             }
 
             return true;
@@ -484,6 +529,7 @@ public sealed partial class PrimaryReplica
             }
 
             Interlocked.Add(ref zeroBytes, range.Length);
+            NoteUnflushed(dataBytes: 0);
             return true;
         }
 

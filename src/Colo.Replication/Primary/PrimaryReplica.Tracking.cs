@@ -94,6 +94,7 @@ public sealed partial class PrimaryReplica
         {
             while (await timer.WaitForNextTickAsync(token))
             {
+                pacer.ResetIfIdleFor(CoolInterval);
                 try
                 {
                     await lineage!.Activity.CoolAsync(this);
@@ -106,7 +107,7 @@ public sealed partial class PrimaryReplica
                 // Linux reports a failed writeback only to a flush, and a guest may never send one.
                 if (lineage!.Activity.Count > 0 && serve.State == ServeState.Replicating && Attached is { } secondary)
                 {
-                    await FlushBothAsync(secondary);
+                    await FlushAndStoreSyncPointAsync(secondary);
                 }
             }
         }
@@ -136,12 +137,13 @@ public sealed partial class PrimaryReplica
             return idle;
         }
 
-        return await FlushBothAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
+        return await FlushAndStoreSyncPointAsync(secondary) && serve.State == ServeState.Replicating ? idle : [];
     }
 
-    /// <summary>
-    /// Ends with a sync point. If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.
-    /// </summary>
+    private async Task<bool> FlushAndStoreSyncPointAsync(Attachment secondary) =>
+        await FlushBothAsync(secondary) && await TryStoreSyncPointAsync(secondary);
+
+    /// <summary>If the secondary fails, the primary degrades. If the local disk fails, this replica goes out of service.</summary>
     private async Task<bool> FlushBothAsync(Attachment secondary)
     {
         Task<BlockStatus> there = FlushSecondaryAsync(secondary.Link);
@@ -152,7 +154,7 @@ public sealed partial class PrimaryReplica
             ForwardFailed($"a periodic flush failed on the secondary: {answered}", answered, isFlush: true);
         }
 
-        return here == BlockStatus.Ok && answered == BlockStatus.Ok && await TryStoreSyncPointAsync(secondary);
+        return here == BlockStatus.Ok && answered == BlockStatus.Ok;
     }
 
     /// <summary>

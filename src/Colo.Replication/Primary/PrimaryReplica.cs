@@ -37,6 +37,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
 
     private readonly BufferShare revertMemory = new(BufferPool.Shared);
     private readonly OwnedTasks tasks;
+    private readonly WritePacer pacer;
     private readonly ErrorLatch errors;
     private readonly OutOfSyncRegions outOfSync;
     private readonly PrimaryState serve;
@@ -58,6 +59,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
     {
         (this.options, this.local, this.terms, this.lineage, this.time, this.observer) = (options, local, terms, lineage, time, observer);
         tasks = new OwnedTasks(observer);
+        pacer = new WritePacer(options.WriteWindowBytes, PacedFlushTime, FlushWindowAsync, tasks, time);
         errors = new ErrorLatch(time, observer);
         outOfSync = new OutOfSyncRegions(local.LengthBytes);
         serve = new PrimaryState(gate, outOfSync, observer);

@@ -7,6 +7,7 @@ public sealed record PrimaryReplicaOptions
 {
     public const int DefaultResyncChunkBytes = 1 << 20;
     public const long DefaultResyncSettleBytes = 32 << 20;
+    public const long DefaultWriteWindowBytes = 4 << 20;
 
     public required VolumeUid Uid { get; init; }
 
@@ -59,4 +60,7 @@ public sealed record PrimaryReplicaOptions
 
     /// <summary>A resync flushes both disks and saves its progress after this many bytes.</summary>
     public long ResyncSettleBytes { get; init; } = DefaultResyncSettleBytes;
+
+    /// <summary>The smallest window of the <see cref="WritePacer"/>. Even a slow disk must flush it quickly.</summary>
+    public long WriteWindowBytes { get; init; } = DefaultWriteWindowBytes;
 }

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Testing;
 using static Colo.Agent.Tests.AgentPair;
 
 namespace Colo.Agent.Tests;
@@ -25,23 +26,65 @@ public class SlowDiskTests
     }
 
     [Fact]
+    public async Task A_burst_of_a_guest_is_flushed_after_a_few_MiB()
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        Task<int> firstFlushBytes = FirstFlushOfBAsync(pair, uid);
+        IEnumerable<string> writes = Enumerable.Range(0, 16).SelectMany(i => new[] { "-c", $"write -P {Pattern} {i}M 1M" });
+
+        (await Tool.RunAsync("qemu-io", ["-f", "raw", "-t", "writeback", .. writes, "-c", "flush", pair.A.GuestUri(uid)])).EnsureSuccess();
+
+        (await firstFlushBytes).ShouldBeLessThanOrEqualTo(8 << 20);
+    }
+
+    [Fact]
     public async Task A_resync_sends_only_a_few_MiB_before_the_secondary_has_flushed()
     {
         await using AgentPair pair = await StartOnFaultyDisksAsync();
         string uid = await pair.CreateAsync("v");
         await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
         await Guest.WriteAsync(pair.A.GuestUri(uid), Pattern, "0", "16M");
-        int firstFlushBytes = 0;
-        pair.DiskOfB!.FailFlushesOf("disk.raw", () =>
-        {
-            byte[] disk = File.ReadAllBytes(Path.Combine(pair.DiskOfB.Below, uid, "disk.raw"));
-            Interlocked.CompareExchange(ref firstFlushBytes, disk.AsSpan().Count(Pattern), 0);
-            return false;
-        });
+        Task<int> firstFlushBytes = FirstFlushOfBAsync(pair, uid);
 
         await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1) });
         await pair.A.Client.AttachSecondaryAsync(new AttachSecondaryRequest { Volume = Ref(uid, 1), Peer = pair.PeerB, Wait = true });
 
-        firstFlushBytes.ShouldBeInRange(1, 8 << 20);
+        (await firstFlushBytes).ShouldBeLessThanOrEqualTo(8 << 20);
+    }
+
+    [Theory]
+    [InlineData(ResyncMode.Unspecified)]
+    [InlineData(ResyncMode.Full)]
+    public async Task A_resync_sends_only_a_few_scattered_blocks_before_the_secondary_has_flushed(ResyncMode mode)
+    {
+        await using AgentPair pair = await StartOnFaultyDisksAsync();
+        string uid = await pair.CreateAsync("v");
+        await pair.A.Client.DetachSecondaryAsync(new DetachSecondaryRequest { Volume = Ref(uid, 1) });
+        string[] writes = [.. Enumerable.Range(0, 512).Select(i => $"write -P {Pattern} {i * 8}k 4k")];
+        (await Guest.IoAsync(pair.A.GuestUri(uid), writes)).EnsureSuccess();
+        Task<int> firstFlushBytes = FirstFlushOfBAsync(pair, uid);
+
+        await pair.B.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1), Resync = mode });
+        await pair.A.Client.AttachSecondaryAsync(new() { Volume = Ref(uid, 1), Peer = pair.PeerB, Resync = mode, Wait = true });
+
+        (await firstFlushBytes).ShouldBeLessThanOrEqualTo(64 * 4096);
+        await Guest.ExpectEqualAsync(pair.A.DiskPath(uid), pair.B.DiskPath(uid));
+    }
+
+    /// <summary>Returns the bytes of the pattern that are on the disk at the first flush that finds any.</summary>
+    private static Task<int> FirstFlushOfBAsync(AgentPair pair, string uid)
+    {
+        TaskCompletionSource<int> first = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        pair.DiskOfB!.FailFlushesOf("disk.raw", () =>
+        {
+            if (File.ReadAllBytes(Path.Combine(pair.DiskOfB.Below, uid, "disk.raw")).AsSpan().Count(Pattern) is > 0 and var bytes)
+            {
+                first.TrySetResult(bytes);
+            }
+
+            return false;
+        });
+        return first.Task.WaitAsync(Eventually.Bound);
     }
 }

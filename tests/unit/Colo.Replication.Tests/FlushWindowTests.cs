@@ -17,9 +17,17 @@ public sealed class FlushWindowTests
     [Fact]
     public void A_quick_flush_of_holes_does_not_widen_the_window()
     {
-        window.Flushed(0, TimeSpan.Zero);
+        window.Flushed(default, TimeSpan.Zero);
 
         window.Bytes.ShouldBe(MiB);
+    }
+
+    [Fact]
+    public void Quick_large_writes_do_not_allow_more_small_ones()
+    {
+        FlushAt(1000 * MiB);
+
+        window.IsFilledBy(new(16 * 4096, Writes: 16)).ShouldBeTrue();
     }
 
     /// <summary>Returns the windows after the time to adapt.</summary>
@@ -28,7 +36,7 @@ public sealed class FlushWindowTests
         List<long> windows = [];
         while (windows.Count < 30)
         {
-            window.Flushed(window.Bytes, TimeSpan.FromSeconds(window.Bytes / bytesPerSecond));
+            window.Flushed(new(window.Bytes, Writes: 1), TimeSpan.FromSeconds(window.Bytes / bytesPerSecond));
             windows.Add(window.Bytes);
         }
 

@@ -35,8 +35,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     public TimeProvider Time => time;
 
-    private FlushPacer Pacer => field ??= new(async () => Require(await disk.FlushAsync()), time);
-
     /// <summary>False if the record no longer assigns this fill to this primary.</summary>
     public async Task<bool> IsWantedAsync(CancellationToken token)
     {
@@ -100,7 +98,6 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
             token.ThrowIfCancellationRequested();
             Require(end > start ? await disk.WriteAsync(offsetBytes + start, chunk[start..end]) : BlockStatus.Ok);
-            await Pacer.WroteAsync(end - start);
         }
 
         Show(FillStep.Copying, offsetBytes + chunk.Length, totalBytes);
@@ -112,7 +109,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     public async Task SaveProgressAsync(long offsetBytes, CancellationToken token)
     {
-        await Pacer.FlushAsync();
+        Require(await disk.FlushAsync());
         await SaveAsync(saved with { Bytes = offsetBytes }, token);
         savedAt = time.GetTimestamp();
     }
@@ -185,7 +182,7 @@ internal sealed class FillTarget(IBlockDevice disk, IVolumeRecordStore records, 
 
     public async Task FinishAsync(CancellationToken token)
     {
-        await Pacer.FlushAsync();
+        Require(await disk.FlushAsync());
         await SaveAsync(saved with { State = FillState.Copied, Bytes = LengthBytes }, token);
     }
 

@@ -2,7 +2,7 @@ using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
 
-/// <summary>Flushes a fill's writes whenever they reach the <see cref="FlushWindow"/>. One call at a time.</summary>
+/// <summary>Flushes a download's writes whenever they reach the <see cref="FlushWindow"/>. One call at a time.</summary>
 internal sealed class FlushPacer(Func<Task> flushAsync, TimeProvider time)
 {
     /// <summary>At this size, the fixed cost of a flush is small even on a fast disk.</summary>
@@ -20,7 +20,7 @@ internal sealed class FlushPacer(Func<Task> flushAsync, TimeProvider time)
     {
         long began = time.GetTimestamp();
         await flushAsync();
-        window.Flushed(unflushedBytes, time.GetElapsedTime(began));
+        window.Flushed(new(unflushedBytes, Writes: 1), time.GetElapsedTime(began));
         unflushedBytes = 0;
     }
 }

@@ -84,6 +84,8 @@ public sealed record ReplicaLimits
     public int ResyncChunkBytes { get; init; } = PrimaryReplicaOptions.DefaultResyncChunkBytes;
 
     public long ResyncSettleBytes { get; init; } = PrimaryReplicaOptions.DefaultResyncSettleBytes;
+
+    public long WriteWindowBytes { get; init; } = PrimaryReplicaOptions.DefaultWriteWindowBytes;
 }
 
 public interface IGuestExport

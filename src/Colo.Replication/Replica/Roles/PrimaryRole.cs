@@ -101,6 +101,7 @@ public sealed class PrimaryRole
                 ResyncSettings = spec.Settings.Resync,
                 ResyncChunkBytes = limits.ResyncChunkBytes,
                 ResyncSettleBytes = limits.ResyncSettleBytes,
+                WriteWindowBytes = limits.WriteWindowBytes,
             },
             storage.Device,
             new RecordArbiter(

@@ -233,6 +233,9 @@ internal enum FaultKind
     /// <summary>A flush takes longer than the peer timeout on both disks.</summary>
     BothFlushesSlow,
 
+    /// <summary>The guest writes much faster than the disks can store, and does not flush.</summary>
+    WriteBurst,
+
     /// <summary>As <see cref="FlushOfOtherVolumeFails"/>, but among other faults.</summary>
     CacheDiscarded,
 

@@ -8,27 +8,55 @@ internal sealed partial class Revert
     /// <summary>The speed of the slow disk. A resync has four chunks in flight.</summary>
     private const double ChunksPerPeerTimeout = 10;
 
+    /// <summary>The speed of the disks during a burst. One write can be larger than the smallest window.</summary>
+    private const double WindowsPerPeerTimeout = 24;
+
     private async Task ResyncToSlowDiskAsync()
     {
         (Machine target, Profile profile) = (Secondary, world.Profile);
         await CoolAsync();
         world.Coverage.Count($"fault:{fault.Kind}");
-        target.Disk.FlushTime = bytes =>
-        {
-            TimeSpan takes = profile.PeerTimeout * (bytes / ChunksPerPeerTimeout / profile.ResyncChunkBytes);
-            if (takes > profile.PeerTimeout)
-            {
-                world.Violated(new("12 a resync limits its unflushed data", $"a flush on {target.Node} takes {takes.TotalSeconds:0.0} s"));
-            }
-
-            return takes;
-        };
+        target.Disk.FlushTime = FlushTimeOf(target, ChunksPerPeerTimeout * profile.ResyncChunkBytes, "a resync");
         world.Intent = world.Intent with { Resync = target.Node };
         await UntilAsync(() => !IsInSync, StepPollPause);
         await UntilAsync(() => IsInSync);
         target.Disk.FlushTime = null;
         PauseGuests(false);
     }
+
+    private async Task WriteBurstAsync()
+    {
+        Machine[] machines = [Primary, Secondary];
+        await CoolAsync();
+        world.Coverage.Count($"fault:{fault.Kind}");
+        double speed = WindowsPerPeerTimeout * Profile.PacedWindowBytes;
+        Array.ForEach(machines, machine => machine.Disk.FlushTime = FlushTimeOf(machine, speed, "a primary"));
+        SetBursting(true);
+        PauseGuests(false);
+        await process.Time.DelayAsync(fault.Lasts);
+        SetBursting(false);
+        Array.ForEach(machines, machine => machine.Disk.FlushTime = null);
+
+        void SetBursting(bool isBursting)
+        {
+            foreach (Guests.Guest guest in world.Guests)
+            {
+                guest.IsBursting = isBursting;
+            }
+        }
+    }
+
+    /// <summary>Also checks that no flush takes longer than the peer timeout.</summary>
+    private Func<long, TimeSpan> FlushTimeOf(Machine machine, double bytesPerPeerTimeout, string writer) => bytes =>
+    {
+        TimeSpan takes = world.Profile.PeerTimeout * (bytes / bytesPerPeerTimeout);
+        if (takes > world.Profile.PeerTimeout)
+        {
+            world.Violated(new($"12 {writer} limits its unflushed data", $"a flush on {machine.Node} takes {takes.TotalSeconds:0.0} s"));
+        }
+
+        return takes;
+    };
 
     private async Task SlowBothFlushesAsync()
     {

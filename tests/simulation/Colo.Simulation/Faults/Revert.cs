@@ -84,6 +84,7 @@ internal sealed partial class Revert(SimWorld world, Fault fault)
             FaultKind.PrimaryShutDown => ShutDownPrimaryAsync(),
             FaultKind.ResyncToSlowDisk => ResyncToSlowDiskAsync(),
             FaultKind.BothFlushesSlow => SlowBothFlushesAsync(),
+            FaultKind.WriteBurst => WriteBurstAsync(),
             _ => RevertNodeAsync(),
         });
     }

@@ -41,6 +41,9 @@ internal sealed class Guest
 
     public bool IsPaused { get; set; }
 
+    /// <summary>Sends only large writes, all over the disk.</summary>
+    public bool IsBursting { get; set; }
+
     /// <summary>Maximum delay of a reply from the local agent. It is longer than a promotion and shorter than a pause.</summary>
     private static readonly TimeSpan MaxReplyDelay = TimeSpan.FromSeconds(1);
 
@@ -153,6 +156,11 @@ internal sealed class Guest
     {
         int count = dice.Chance(0.7) ? 8 : 1 + dice.Below(MaxSectors);
         int sectors = (int)(device.LengthBytes / Medium.SectorBytes);
+        if (IsBursting)
+        {
+            return await WriteAsync(device, dice.Below(sectors - MaxSectors), MaxSectors, term, zeroes: false);
+        }
+
         int range = dice.Chance(0.6) ? sectors / 16 : sectors;
         int first = dice.Below(range - Math.Min(range - 1, count));
         if (dice.Chance(0.7))

@@ -42,6 +42,8 @@ internal class Mutant
     /// <summary>A pool that was unmounted under a replica may have lost what was not flushed.</summary>
     public bool SeesRemounts { get; init; } = true;
 
+    public bool PacesWrites { get; init; } = true;
+
     /// <summary>A replica distrusts its disk after any failed flush, not only after a flush of the guest.</summary>
     public bool SeesFailedFlush { get; init; } = true;
 

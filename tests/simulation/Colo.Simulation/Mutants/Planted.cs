@@ -54,6 +54,7 @@ internal static class Planted
         ["trigger-does-nothing"] = () => new Mutant { TriggersCheckpoints = false, FirstSeed = Profile.FirstLockstepSeed },
         ["follower-not-awaited"] = () => new FollowerNotAwaited { FirstSeed = Profile.FirstLockstepSeed },
         ["followers-token-not-raised"] = () => new TokenNotRaised { FirstSeed = Profile.FirstLockstepSeed },
+        ["writes-not-paced"] = () => new Mutant { PacesWrites = false, FirstSeed = Profile.FirstPacedSeed },
         ["remount-not-seen"] = () => new Mutant { SeesRemounts = false },
         ["hung-disk-not-noticed"] = () => new Mutant { WaitsForState = false },
         ["deleted-without-consent"] = () => new DeletedWithoutConsent(),

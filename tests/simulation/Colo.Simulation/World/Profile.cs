@@ -23,6 +23,9 @@ internal sealed record Profile
     /// <summary>The first of the hundred seeds with pods. The range repeats every thousand seeds.</summary>
     public const int FirstPodSeed = 800;
 
+    /// <summary>From this seed on, two of ten have <see cref="PacesWrites"/>. Earlier seeds are known to find planted bugs.</summary>
+    public const int FirstPacedSeed = 110;
+
     /// <summary>The last hundred have guests that follow the primary.</summary>
     public const int FirstFollowingSeed = 900;
 
@@ -35,6 +38,8 @@ internal sealed record Profile
 
     /// <summary>The seeds from here to <see cref="FirstLockstepSeed"/> have the faults of <see cref="Faults.SingleLoss"/>.</summary>
     public const int FirstSingleLossSeed = 50_000;
+
+    public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
 
@@ -80,6 +85,9 @@ internal sealed record Profile
 
     public required long ResyncSettleBytes { get; init; }
 
+    /// <summary>The write window is scaled to the small disk. Most seeds lack that, because its flushes can hide a lost cache.</summary>
+    public required bool PacesWrites { get; init; }
+
     /// <summary>Maximum number of requests in flight per server connection.</summary>
     public required int ServerRequests { get; init; }
 
@@ -112,6 +120,7 @@ internal sealed record Profile
             },
             FreezesGuests = seed % 1000 >= FirstFreezingSeed,
             HasTokens = seed % 1000 >= FirstFreezingSeed && seed % 2 == 1,
+            PacesWrites = seed >= FirstPacedSeed && seed % 10 is 4 or 5,
             IsLatestWrite = dice.Chance(0.65),
             DiskBytes = dice.Pick<long>([512 << 10, 512 << 10, 1 << 20, 1 << 20, 2 << 20, 2 << 20, 4608 << 10]),
             CarriesCheckpoints = dice.Chance(0.75),

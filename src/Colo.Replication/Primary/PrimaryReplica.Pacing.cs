@@ -1,0 +1,35 @@
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// Slows a guest down to the speed of the disks. See WritePacer.
+public sealed partial class PrimaryReplica
+{
+    /// <summary>A guest's own flush may cover two windows. It must still end well within both timeouts.</summary>
+    private TimeSpan PacedFlushTime => (options.PeerTimeout < DiskTimeout ? options.PeerTimeout : DiskTimeout) / 4;
+
+    private async ValueTask<BlockStatus> WriteAfterFlushAsync(
+        Task? flush, GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        do
+        {
+            Task changed = serve.Changed;
+            if (serve.IsOver || !await guest.WaitAsync(Task.WhenAny(flush!, changed)))
+            {
+                return BlockStatus.Shutdown;
+            }
+        }
+        while (!pacer.TryAdmit(source.Length, out flush));
+
+        NoteGuestWrite();
+        return await WriteSlowAsync(guest, RequestKind.Write, new(offsetBytes, source.Length), source, flags);
+    }
+
+    /// <summary>Runs outside the gate, so that a checkpoint does not wait for it. The disk remembers a failure for the guest.</summary>
+    private Task FlushWindowAsync() => serve.State switch
+    {
+        ServeState.Replicating when Attached is { } secondary => FlushBothAsync(secondary),
+        ServeState.Degraded => local.FlushAsync().AsTask(),
+        _ => Task.CompletedTask,
+    };
+}
